@@ -8,14 +8,9 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// Bad input is refused with a message that says what to do and the right exit code, and leaves nothing running.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Operating")]
-public sealed class BadInputTests : IDisposable
+public sealed class BadInputTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Theory]
     [InlineData("unknown option '--frob'", "--frob")]
     [InlineData("unknown option '--frob'", "mount", "--frob", "/tmp")]
@@ -33,14 +28,14 @@ public sealed class BadInputTests : IDisposable
     [InlineData("mount option 'frob': unknown", "mount", "/tmp", "-o", "frob")]
     public void Wrong_usage_ends_with_2(string message, params string[] arguments)
     {
-        CommandResult result = _cluster.Bfs(arguments);
+        CommandResult result = Cluster.Bfs(arguments);
         Assert.Equal(2, result.ExitCode);
         Refused(message, result);
-        Assert.False(Directory.Exists(_cluster.Home));
+        Assert.False(Directory.Exists(Cluster.Home));
     }
 
     [Fact]
-    public void A_host_that_nothing_can_be_called_is_refused() =>
+    public void An_overlong_host_name_is_refused() =>
         Wrong_usage_ends_with_2("at most 253 characters", "cluster", "init", "--host", new string('a', 300));
 
     [Theory]
@@ -49,9 +44,9 @@ public sealed class BadInputTests : IDisposable
     [InlineData("no such cluster file", "mount", "/tmp")]
     [InlineData("nothing is mounted on /usr/share", "unmount", "/usr/share")]
     [InlineData("not a BFS drive", "unmount", "/proc")]
-    public void What_cannot_be_done_ends_with_1(string message, params string[] arguments)
+    public void An_impossible_command_ends_with_1(string message, params string[] arguments)
     {
-        CommandResult result = _cluster.Bfs(arguments);
+        CommandResult result = Cluster.Bfs(arguments);
         Assert.Equal(1, result.ExitCode);
         Refused(message, result);
     }
@@ -59,13 +54,13 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_damaged_cluster_file_starts_nothing()
     {
-        _cluster.Init("--size", "64M");
-        string text = File.ReadAllText(_cluster.Files.ClusterFile);
-        File.WriteAllText(_cluster.Files.ClusterFile, text[..(text.Length / 2)]);
+        Cluster.Init("--size", "64M");
+        string text = File.ReadAllText(Cluster.Files.ClusterFile);
+        File.WriteAllText(Cluster.Files.ClusterFile, text[..(text.Length / 2)]);
         foreach (string[] command in (string[][])[["cluster", "start"], ["status"], ["mount", "/tmp"],
             ["cluster", "stop"]])
         {
-            CommandResult result = _cluster.Bfs(command);
+            CommandResult result = Cluster.Bfs(command);
             Assert.Equal(1, result.ExitCode);
             Refused("cluster.json", result);
         }
@@ -75,37 +70,35 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_port_in_use_is_named_and_the_other_replicas_stopped()
     {
-        _cluster.Init("--size", "64M");
-        int port = ClusterFile.Read(_cluster.Files.ClusterFile).Replicas[2].Port;
+        Cluster.Init("--size", "64M");
+        int port = Cluster.Config.Replicas[2].Port;
         using var other = new UdpClient(new IPEndPoint(IPAddress.Loopback, port));
-        CommandResult result = _cluster.Bfs("cluster", "start");
+        CommandResult result = Cluster.Bfs("cluster", "start");
         Assert.Equal(1, result.ExitCode);
         Refused($"UDP port {port} on 127.0.0.1 is in use", result);
-        Assert.Contains("replica 2 did not start", result.Error, StringComparison.Ordinal);
+        Assert.Contains("replica 2 did not start", result.Error);
         NothingRuns();
     }
 
     [Fact]
     public void A_mount_without_replicas_says_how_to_start_them()
     {
-        _cluster.Init("--size", "64M");
-        CommandResult result = _cluster.Bfs("mount", _cluster.NewMountPoint("drive"));
+        Cluster.Init("--size", "64M");
+        CommandResult result = Cluster.Bfs("mount", Cluster.NewMountPoint("drive"));
         Assert.Equal(1, result.ExitCode);
         Refused($"only 0 of {TestedCluster.N} replicas answer", result);
-        Assert.Contains("bfs cluster start", result.Error, StringComparison.Ordinal);
+        Assert.Contains("bfs cluster start", result.Error);
     }
 
     [Fact]
     public void Mount_points_that_cannot_be_used_are_refused()
     {
-        _cluster.Start("--size", "64M");
-        string file = _cluster.PathOf("file");
+        string drive = BorrowDrive(), file = Cluster.PathOf("file");
         File.WriteAllText(file, "");
         Refused("is not a directory", Failed("mount", file));
-        Refused("does not exist", Failed("mount", _cluster.PathOf("missing")));
-        string drive = _cluster.Mount();
+        Refused("does not exist", Failed("mount", Cluster.PathOf("missing")));
         Refused("is busy", Failed("mount", drive));
-        Refused("is in use by process", Failed("mount", "--client", "1024", _cluster.NewMountPoint("second")));
+        Refused("is in use by process", Failed("mount", "--client", "1024", Cluster.NewMountPoint("second")));
         Refused("drives of this cluster are mounted here", Failed("cluster", "stop"));
         NoRelayBut(1024);
     }
@@ -113,8 +106,8 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_drive_in_use_is_not_unmounted_and_its_user_is_named()
     {
-        string drive = _cluster.Start("--size", "64M").Mount();
-        using var user = _cluster.Launch("bash", "-c", $"cd '{drive}' && exec sleep 300");
+        string drive = BorrowDrive();
+        using var user = Cluster.Launch("bash", "-c", $"cd '{drive}' && exec sleep 300");
         try
         {
             while (new FileInfo($"/proc/{user.Id}/cwd").LinkTarget != drive)
@@ -123,7 +116,7 @@ public sealed class BadInputTests : IDisposable
                 Thread.Sleep(10);
             }
             Refused($"is in use by process {user.Id}", Failed("unmount", drive));
-            Assert.Equal("still here\n", _cluster.Work(drive, "echo still here > file; cat file"));
+            Assert.Equal("still here\n", Cluster.Work(drive, "echo still here > file; cat file"));
         }
         finally
         {
@@ -131,25 +124,27 @@ public sealed class BadInputTests : IDisposable
             user.WaitForExit();
         }
         // Called from within the drive, the command itself is no user.
-        _cluster.Work(drive, $"exec dotnet '{ClusterFixture.Program}' unmount '{drive}'");
+        Cluster.Work(drive, $"exec dotnet '{ClusterFixture.Program}' unmount '{drive}'");
         NoRelayBut(0);
     }
 
     [Fact]
     public void A_state_of_another_size_is_refused()
     {
-        _cluster.Start("--size", "64M").Bfs("cluster", "stop").Succeeded();
-        ClusterConfig config = ClusterFile.Read(_cluster.Files.ClusterFile);
-        ClusterFile.Write(_cluster.Files.ClusterFile, config with { ServiceStateBytes = 32 << 20 });
+        Borrow();
+        Cluster.Stop(2);
+        ClusterConfig config = Cluster.Config;
+        Cluster.Configure(_ => config with { ServiceStateBytes = 32 << 20 });
         Refused("the size of a state cannot change", Failed("cluster", "start"));
-        NothingRuns();
+        Assert.Null(Cluster.PidOf(2));
+        Cluster.Configure(_ => config);
     }
 
     [Fact]
     public void A_damaged_state_that_nobody_can_repair_is_refused()
     {
-        _cluster.Start("--no-rep", "--size", "64M").Bfs("cluster", "stop").Succeeded();
-        string meta = Path.Combine(_cluster.Files.Replica(new ReplicaId(0)), "state.meta");
+        Cluster.Start("--no-rep", "--size", "64M").Bfs("cluster", "stop").Succeeded();
+        string meta = Path.Combine(Cluster.Files.Replica(new ReplicaId(0)), "state.meta");
         byte[] bytes = File.ReadAllBytes(meta);
         bytes[20] ^= 1;
         File.WriteAllBytes(meta, bytes);
@@ -160,60 +155,59 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_replica_runs_once()
     {
-        _cluster.Start("--size", "64M");
-        int pid = _cluster.PidOf(2)!.Value;
+        Borrow();
+        int pid = Cluster.PidOf(2)!.Value;
         Refused($"replica 2 runs already (process {pid})", Failed("replica", "start", "2"));
-        Assert.Equal(pid, _cluster.PidOf(2));
-        Assert.Contains($"all {TestedCluster.N} replicas of this machine run already", _cluster.Bfs("cluster", "start")
-            .Succeeded().Output, StringComparison.Ordinal);
+        Assert.Equal(pid, Cluster.PidOf(2));
+        Assert.Contains($"all {TestedCluster.N} replicas of this machine run already", Bfs("cluster", "start"));
         foreach (string unknown in (string[])[$"{TestedCluster.N}", "-1", "two", ""])
         {
-            Assert.Equal(2, _cluster.Bfs("replica", "stop", unknown).ExitCode);
-            Assert.Equal(2, _cluster.Bfs("replica", "start", unknown).ExitCode);
+            Assert.Equal(2, Cluster.Bfs("replica", "stop", unknown).ExitCode);
+            Assert.Equal(2, Cluster.Bfs("replica", "start", unknown).ExitCode);
         }
-        _cluster.Bfs("replica", "stop", "2").Succeeded();
-        Assert.Null(_cluster.PidOf(2));
+        Bfs("replica", "stop", "2");
+        Assert.Null(Cluster.PidOf(2));
         Refused("replica 2 does not run", Failed("replica", "stop", "2"));
         // One that was killed leaves its files as they were: it starts like any other.
-        _cluster.Bfs("replica", "start", "2").Succeeded();
-        ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
+        Bfs("replica", "start", "2");
+        KillReplica(2);
         Refused("replica 2 does not run", Failed("replica", "stop", "2"));
-        _cluster.Bfs("replica", "start", "2").Succeeded();
+        Bfs("replica", "start", "2");
     }
 
     [Fact]
     public void Status_ends_with_1_without_a_quorum()
     {
-        _cluster.Start("--size", "64M");
-        Assert.Equal(0, _cluster.Bfs("status").ExitCode);
-        _cluster.Bfs("status", "--wait", "60").Succeeded();
-        Assert.All(TestedCluster.Spare, id => _cluster.Bfs("replica", "stop", $"{id}").Succeeded());
-        Assert.Equal(0, _cluster.Bfs("status").ExitCode);
+        Borrow();
+        Assert.Equal(0, Cluster.Bfs("status").ExitCode);
+        Bfs("status", "--wait", "60");
+        Assert.All(TestedCluster.Spare, id => Cluster.Bfs("replica", "stop", $"{id}").Succeeded());
+        Assert.Equal(0, Cluster.Bfs("status").ExitCode);
         Refused("not all replicas have caught up in 1 s", Failed("status", "--wait", "1"));
-        _cluster.Stop(TestedCluster.TooMany[0]);
-        CommandResult status = _cluster.Bfs("status");
+        Cluster.Stop(TestedCluster.TooMany[0]);
+        CommandResult status = Cluster.Bfs("status");
         Assert.Equal(1, status.ExitCode);
         Assert.Contains($"{TestedCluster.Quorum - 1} of {TestedCluster.N} replicas can be reached, but "
-            + $"{TestedCluster.Quorum} are needed", status.Output, StringComparison.Ordinal);
+            + $"{TestedCluster.Quorum} are needed", status.Output);
     }
 
     private CommandResult Failed(params string[] arguments)
     {
-        CommandResult result = _cluster.Bfs(arguments);
+        CommandResult result = Cluster.Bfs(arguments);
         Assert.Equal(1, result.ExitCode);
         return result;
     }
 
     private static void Refused(string message, CommandResult result)
     {
-        Assert.Contains(message, result.Error, StringComparison.Ordinal);
-        Assert.StartsWith("bfs: ", result.Error, StringComparison.Ordinal);
-        Assert.DoesNotContain("   at ", result.Error, StringComparison.Ordinal);
-        Assert.DoesNotContain("Exception", result.Error, StringComparison.Ordinal);
+        Assert.Contains(message, result.Error);
+        Assert.StartsWith("bfs: ", result.Error);
+        Assert.DoesNotContain("   at ", result.Error);
+        Assert.DoesNotContain("Exception", result.Error);
     }
 
-    private void NothingRuns() => Assert.All(TestedCluster.All, i => Assert.Null(_cluster.PidOf(i)));
+    private void NothingRuns() => Assert.All(TestedCluster.All, i => Assert.Null(Cluster.PidOf(i)));
 
     private void NoRelayBut(int client) => Assert.All(Enumerable.Range(1024, 8), i =>
-        Assert.Equal(i == client, ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(i))) is not null));
+        Assert.Equal(i == client, ProcessLock.HolderOf(Cluster.Files.ClientLock(new ClientId(i))) is not null));
 }

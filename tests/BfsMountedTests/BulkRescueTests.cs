@@ -1,35 +1,30 @@
 using BfsCore.State;
 using BfsReplica.Offline;
-using BfsTests.Mounted;
 
 namespace BfsTests.Mounted;
 
 /// <summary>A replica's directory whose latest file data is in the image, ahead of the checkpoint.</summary>
 [Trait("Category", "Mounted")]
 [Trait("Category", "Long")]
-[Collection("Mounted")]
-public sealed class BulkRescueTests : IDisposable
+[Collection("Restarting")]
+public sealed class BulkRescueTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
     public void Data_that_was_written_once_is_checked_and_rescued_and_its_damage_is_reported()
     {
-        string drive = _cluster.Start("--size", "32M").Mount(), local = _cluster.PathOf("local");
-        string replica = _cluster.Files.Replica(new(1)), write = $"dd if={local} bs=1M conv=fsync of=";
+        string drive = Cluster.Start("--size", "32M").Mount(), local = Cluster.PathOf("local");
+        string replica = Cluster.Files.Replica(new(1)), write = $"dd if={local} bs=1M conv=fsync of=";
         // The image gets a hole below its last page, and the next large file wraps around into it.
-        _cluster.Work(drive, $"head -c 12M /dev/urandom > {local}; {write}first; {write}second; rm first; sync .");
-        _cluster.PassCheckpoint(drive);
-        _cluster.Stop(TestedCluster.All);
-        _cluster.StartReplicas(TestedCluster.All);
-        _cluster.Work(drive, $"{write}third");
+        Cluster.Work(drive, $"head -c 12M /dev/urandom > {local}; {write}first; {write}second; rm first; sync .");
+        Cluster.PassCheckpoint(drive);
+        Cluster.Stop(TestedCluster.All);
+        Cluster.StartReplicas(TestedCluster.All);
+        Cluster.Work(drive, $"{write}third");
         byte[] content = File.ReadAllBytes(local);
         ClusterFixture.WaitFor(() => Has(new Rescued(replica), "third", content));
-        _cluster.Work(drive, $"{write}fourth count=3");
+        Cluster.Work(drive, $"{write}fourth count=3");
         ClusterFixture.WaitFor(() => Has(new Rescued(replica), "fourth", content[..(3 << 20)]));
-        _cluster.Processes().ForEach(ClusterFixture.Kill);
+        Cluster.KillAll();
 
         long placed = LastPlacedPage(replica);
         foreach (string script in (string[])["true", "rm state.regions", "rm state.digests"])
@@ -62,7 +57,7 @@ public sealed class BulkRescueTests : IDisposable
 
     private string Copy(string replica, string script)
     {
-        string copy = _cluster.PathOf("copy");
+        string copy = Cluster.PathOf("copy");
         Shell.Run(replica, $"rm -rf '{copy}'; cp -r --sparse=always . '{copy}'; cd '{copy}'; {script}");
         return copy;
     }

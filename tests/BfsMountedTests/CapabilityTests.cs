@@ -1,9 +1,8 @@
 namespace BfsTests.Mounted;
 
 /// <summary>Callers who are not root and may do more than their user: in containers, above all.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
+public sealed class CapabilityTests : ClusterTest
 {
     private const string AsUser = "setpriv --reuid 1000 --regid 1000 --clear-groups";
 
@@ -58,22 +57,15 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
 
         """;
 
-    private readonly ClusterFixture _cluster;
-    private readonly string _directory = Guid.NewGuid().ToString("N");
+    private const string Options = "xattr,allow_other", Cached = Options + ",attr_timeout=600,entry_timeout=600";
 
-    public CapabilityTests(SharedCluster shared)
-    {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root acts as other users");
-        _cluster = shared.Cluster;
-    }
-
-    public void Dispose() => _cluster.UnmountAll();
+    public CapabilityTests() => SkipUnlessRoot("acts as other users");
 
     [Fact]
     public void The_users_of_a_container_change_an_overlay_that_root_has_mounted()
     {
         SkipWithoutOverlay();
-        Assert.Equal(Left, _cluster.Work(Drive(), $"""
+        Assert.Equal(Left, Work($"""
             unshare --mount bash -eu <<'END'
             umask 022; {MakeImage}
             mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work merged
@@ -87,9 +79,9 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
     public void An_ordinary_user_has_a_container_on_the_drive()
     {
         SkipWithoutOverlay();
-        Assert.SkipUnless(_cluster.Run("bash", "-c", $"{AsUser} unshare -rm true").ExitCode == 0,
+        Assert.SkipUnless(Cluster.Run("bash", "-c", $"{AsUser} unshare -rm true").ExitCode == 0,
             "users may not make namespaces here");
-        Assert.Equal(Left, _cluster.Work(Drive(), $$"""
+        Assert.Equal(Left, Work($$"""
             mkdir own; chown 1000:1000 own; cd own
             {{AsUser}} unshare --user --mount sleep 300 & holder=$!
             trap "kill $holder" EXIT
@@ -118,7 +110,7 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
             secret
             more
 
-            """, _cluster.Work(Drive(), $$"""
+            """, Work($$"""
             with() { {{AsUser}} --inh-caps +$1 --ambient-caps +$1 "${@:2}"; }
             mkdir -m 700 private; echo secret > private/file; chmod 600 private/file
             {{AsUser}} cat private/file || true
@@ -133,17 +125,17 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
     }
 
     [Fact]
-    public void A_program_that_gives_away_a_file_without_a_name_takes_its_setuid() => Assert.Equal("0o100755\n",
-        _cluster.Work(Drive(), """
+    public void A_program_that_gives_away_a_file_without_a_name_takes_its_setuid() =>
+        Assert.Equal("0o100755\n", Work("""
             python3 -c 'import os; f = os.open(".", os.O_TMPFILE | os.O_RDWR); os.chmod(f, 0o6755); os.chown(f, 7, 7)
             print(oct(os.stat(f).st_mode))'
             """));
 
     /// <summary>The kernel lets these calls pass, as it would for a caller with capabilities.</summary>
     [Fact]
-    public void Who_has_just_lost_a_right_on_another_machine_is_not_taken_for_capable()
+    public void A_user_who_just_lost_a_right_on_another_machine_is_not_taken_for_capable()
     {
-        string drive = Drive(",attr_timeout=600,entry_timeout=600"), other = Mount("other", "rw");
+        (string drive, string other) = CachingDriveAndAnother("rw");
         Assert.Equal("""
             touch: cannot touch 'open/new': Permission denied
             rm: cannot remove 'open/file': Permission denied
@@ -155,7 +147,7 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
             chmod: changing permissions of 'own': Operation not permitted
             777
 
-            """, _cluster.Work(drive, $$"""
+            """, Cluster.Work(drive, $$"""
             mkdir -m 777 open; mkdir -m 1777 sticky; echo secret | tee open/file readable own sticky/own > /dev/null
             chown 1000 own sticky/own; stat . open open/file readable own sticky sticky/own > /dev/null
             (cd {{other}}; chmod 755 open; chmod 600 readable; chown 7 own sticky/own)
@@ -173,8 +165,8 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
     [Fact]
     public void Capabilities_override_an_access_list_and_a_list_that_was_just_changed_counts()
     {
-        string drive = Drive(",attr_timeout=600,entry_timeout=600"), other = Mount("other", "xattr");
-        Assert.Equal("secret\nsecret\ncat: file: Permission denied\n", _cluster.Work(drive, $$"""
+        (string drive, string other) = CachingDriveAndAnother("xattr");
+        Assert.Equal("secret\nsecret\ncat: file: Permission denied\n", Cluster.Work(drive, $$"""
             echo secret > file; chmod 600 file; setfacl -m u:1000:r,u:7:r file
             setpriv --reuid 8 --regid 8 --clear-groups --inh-caps +dac_override --ambient-caps +dac_override cat file
             {{AsUser}} cat file; {{AsUser}} test -r file
@@ -186,14 +178,16 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
     private static void SkipWithoutOverlay() => Assert.SkipUnless(
         File.ReadAllText("/proc/filesystems").Contains("overlay", StringComparison.Ordinal), "no overlayfs is loaded");
 
-    /// <summary>This test's directory on a new mount.</summary>
-    private string Mount(string name, string options) =>
-        Path.Combine(_cluster.Mount(name + _directory, "-o", options), _directory);
-
-    private string Drive(string options = "")
+    private string Work(string script)
     {
-        string directory = Mount("drive", "xattr,allow_other" + options);
-        _cluster.Work(_cluster.PathOf(""), $"chmod 755 .; mkdir -m 755 '{directory}'");
-        return directory;
+        string drive = BorrowDrive(Options);
+        return Cluster.Work(drive, $"chmod 755 . ..\n{script}");
+    }
+
+    private (string, string) CachingDriveAndAnother(string otherOptions)
+    {
+        string[] drives = Borrow(Cached, otherOptions);
+        Cluster.Work(drives[0], "chmod 755 . ..");
+        return (drives[0], drives[1]);
     }
 }

@@ -1,9 +1,8 @@
 namespace BfsTests.Mounted;
 
 /// <summary>Several processes on each of two mounts with default options, through the real kernel's caches.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture<CoherenceTests.Mounts>
+public sealed class CoherenceTests : ClusterTest
 {
     /// <summary>Descriptors and maps stay open, and nobody calls msync.</summary>
     internal const string Counters = """
@@ -21,37 +20,11 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         same([48] * 3, list(get(B + '/counters')[::4096]))
         """;
 
-    /// <summary>One cluster for all tests.</summary>
-    public sealed class Mounts : IDisposable
-    {
-        private readonly ClusterFixture _cluster = new();
-        private readonly string _first;
-        private readonly string _second;
-
-        public Mounts()
-        {
-            try
-            {
-                (_first, _second) = (_cluster.Start("--size", "128M").Mount("first"), _cluster.Mount("second"));
-            }
-            catch
-            {
-                _cluster.Dispose();
-                throw;
-            }
-        }
-
-        public void Check(string program) =>
-            Assert.Equal("right\n", _cluster.Work("/", Python(_first, _second, program)));
-
-        public void Dispose() => _cluster.Dispose();
-    }
+    [Fact]
+    public void No_update_under_a_record_lock_is_lost_through_reads_or_maps() => Check(Counters);
 
     [Fact]
-    public void No_update_under_a_record_lock_is_lost_through_reads_or_maps() => mounts.Check(Counters);
-
-    [Fact]
-    public void SQLite_keeps_every_commit_of_six_processes() => mounts.Check("""
+    public void SQLite_keeps_every_commit_of_six_processes() => Check("""
         def connect(mount): return sqlite3.connect(mount + '/db', isolation_level=None, timeout=200)
         connect(A).executescript('create table log(pad); create table total(n); insert into total values(0)')
         both = 'select (select n from total), (select count(*) from log)'
@@ -67,7 +40,7 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
 
     /// <summary>sendfile asks for no attributes, so it shows the size that the kernel has cached.</summary>
     [Fact]
-    public void Locks_and_opens_extend_the_kernel_s_size_of_a_file_in_use() => mounts.Check("""
+    public void Locks_and_opens_extend_the_kernel_s_size_of_a_file_in_use() => Check("""
         def sent(fd):
             out, into = os.pipe()
             return os.read(out, os.sendfile(into, fd, 0, 60000))
@@ -82,7 +55,7 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
-    public void An_open_shows_writes_of_both_mounts() => mounts.Check("""
+    public void An_open_shows_writes_of_both_mounts() => Check("""
         here = os.open(A + '/both', os.O_CREAT | os.O_WRONLY)
         os.write(here, b'......'); os.fsync(here)
         there = os.open(B + '/both', os.O_WRONLY)
@@ -92,7 +65,7 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
-    public void An_open_follows_names_whose_former_files_live_on() => mounts.Check("""
+    public void An_open_follows_names_whose_former_files_live_on() => Check("""
         put(A + '/list', b'')
         for i, mount in enumerate([A, B] * 3):
             put(mount + '/new', get(mount + '/list') + b'%d' % i)
@@ -108,7 +81,7 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
-    public void No_call_fails_on_a_path_that_is_replaced_again_and_again() => mounts.Check("""
+    public void No_call_fails_on_a_path_that_is_replaced_again_and_again() => Check("""
         for release in '01': os.mkdir(f'{A}/{release}'); put(f'{A}/{release}/page', b'page')
         os.symlink('0', A + '/current')
         def work(mount, number):
@@ -128,14 +101,14 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
-    public void Files_with_several_names_are_read_in_the_order_of_the_listing() => mounts.Check("""
+    public void Files_with_several_names_are_read_in_the_order_of_the_listing() => Check("""
         for i in range(12):
             put(f'{A}/a{i}', b'x'); os.link(f'{A}/a{i}', f'{A}/b{i}')
         same(b'x' * 24, b''.join(get(f'{B}/{name}') for name in os.listdir(B)))
         """);
 
     [Fact]
-    public void A_file_can_be_linked_while_other_names_of_it_are_removed() => mounts.Check("""
+    public void A_file_can_be_linked_while_other_names_of_it_are_removed() => Check("""
         put(A + '/data', b'x')
         def work(mount, number):
             own = f'{mount}/{number}'
@@ -150,7 +123,7 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
-    public void A_removed_link_hides_no_truncation() => mounts.Check("""
+    public void A_removed_link_hides_no_truncation() => Check("""
         put(B + '/file', b'1234'); os.link(B + '/file', B + '/link')
         os.stat(A + '/file'); os.stat(A + '/link')
         with open(A + '/file', 'ab') as file: file.write(b' and more')
@@ -162,7 +135,7 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
-    public void A_write_can_opt_out_of_appending() => mounts.Check("""
+    public void A_write_can_opt_out_of_appending() => Check("""
         fd = os.open(A + '/log', os.O_CREAT | os.O_WRONLY | os.O_APPEND)
         os.write(fd, b'aaaa')
         try: os.pwritev(fd, [b'N'], 1, 0x20)
@@ -172,6 +145,12 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         os.write(fd, b'b'); os.close(fd)
         same(b'aNaab', get(B + '/log'))
         """);
+
+    private void Check(string program)
+    {
+        (string first, string second) = BorrowTwoDrives();
+        Assert.Equal("right\n", Cluster.Work("/", Python(first, second, program)));
+    }
 
     /// <summary>A script that runs a program in a new directory, which is A on one mount and B on the other.</summary>
     internal static string Python(string first, string second, string program) => $$"""

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using BfsCore;
-using BfsCore.Hosting;
 
 namespace BfsTests.Mounted;
 
@@ -8,39 +7,30 @@ namespace BfsTests.Mounted;
 /// A replica whose files were damaged while it was down reports what it repaired, fetches only what differs, and ends
 /// in the same state as the others (§5.3.3).
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Recovering")]
-public sealed class DamagedFilesTests : IDisposable
+public sealed class DamagedFilesTests : ClusterTest
 {
     private const int Victim = 2;
 
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
-    /// <summary>A drive with 40 MB on it, of which every replica has an image on disk.</summary>
-    private string Filled(int scrubPagesPerSecond = 500)
+    /// <summary>A drive with files on it, of which every replica has an image on disk.</summary>
+    private string Filled(int bytes, int scrubPagesPerSecond = 500)
     {
-        _cluster.Init("--size", "1G");
-        ClusterFile.Write(_cluster.Files.ClusterFile, ClusterFile.Read(_cluster.Files.ClusterFile) with
-        {
-            WatchdogSeconds = 0,
-            ScrubPagesPerSecond = scrubPagesPerSecond,
-        });
-        _cluster.Bfs("cluster", "start").Succeeded();
-        string drive = _cluster.Mount();
-        _cluster.Work(drive, "head -c 40000000 /dev/urandom | split -b 100000 - f; sync .");
+        Cluster.Init("--size", "1G");
+        Cluster.Configure(config => config with { ScrubPagesPerSecond = scrubPagesPerSecond });
+        Bfs("cluster", "start");
+        string drive = Cluster.Mount();
+        Cluster.Work(drive, $"head -c {bytes} /dev/urandom | split -b 100000 - f; sync .");
         // Little is fetched that was not damaged: the image has all files.
-        _cluster.PassCheckpoint(drive);
-        _cluster.Bfs("replica", "stop", $"{Victim}").Succeeded();
+        Cluster.PassCheckpoint(drive);
+        Bfs("replica", "stop", $"{Victim}");
         return drive;
     }
 
-    private string FileOf(string name) => Path.Combine(_cluster.Files.Replica(new ReplicaId(Victim)), name);
+    private string FileOf(string name) => Path.Combine(Cluster.Files.Replica(new ReplicaId(Victim)), name);
 
     private static bool IsStateOrLog(string path) => Path.GetFileName(path).Split('.')[0] is "state" or "votes";
 
-    private JsonElement Replica(int id) => _cluster.Status().GetProperty("replicas")[id];
+    private JsonElement Replica(int id) => Cluster.Replicas()[id];
 
     private (bool WereDamaged, long Checked, long Fetched) StateOf(int id)
     {
@@ -52,17 +42,17 @@ public sealed class DamagedFilesTests : IDisposable
     /// <summary>Starts the victim, lets new checkpoints become stable, and compares all.</summary>
     private void StartAndCompare(string drive)
     {
-        _cluster.Bfs("replica", "start", $"{Victim}").Succeeded();
+        Bfs("replica", "start", $"{Victim}");
         ClusterFixture.WaitFor(() => StateOf(Victim) is { Fetched: > 0 }
             && Replica(Victim).GetProperty("transfer").ValueKind == JsonValueKind.Null);
-        _cluster.PassCheckpoint(drive);
+        Cluster.PassCheckpoint(drive);
     }
 
     [Fact]
     [Trait("Category", "Long")]
     public void A_thousand_flipped_bits_are_repaired_by_fetching_the_pages_that_have_them()
     {
-        string drive = Filled(scrubPagesPerSecond: 10_000);
+        string drive = Filled(bytes: 40_000_000, scrubPagesPerSecond: 10_000);
         var random = new Random(1);
         var pages = new HashSet<long>();
         using (FileStream image = File.Open(FileOf("state.image"), FileMode.Open, FileAccess.ReadWrite))
@@ -86,12 +76,12 @@ public sealed class DamagedFilesTests : IDisposable
         // Most flips hit unused pages, where they pass for remains of an interrupted save.
         Assert.InRange(fetched, 1, pages.Count / 4);
         string log = File.ReadAllText(FileOf("replica.log"));
-        Assert.Contains("of the state is damaged, on disk or in memory; it is fetched", log, StringComparison.Ordinal);
-        Assert.Contains("pages differed and were fetched", log, StringComparison.Ordinal);
-        Assert.Contains("the state is repaired", log, StringComparison.Ordinal);
+        Assert.Contains("of the state is damaged, on disk or in memory; it is fetched", log);
+        Assert.Contains("pages differed and were fetched", log);
+        Assert.Contains("the state is repaired", log);
         // What was repaired is on disk.
-        _cluster.Bfs("replica", "stop", $"{Victim}").Succeeded();
-        _cluster.Bfs("replica", "start", $"{Victim}").Succeeded();
+        Bfs("replica", "stop", $"{Victim}");
+        Bfs("replica", "start", $"{Victim}");
         ClusterFixture.WaitFor(() => Replica(Victim).GetProperty("reachable").GetBoolean());
         ClusterFixture.WaitFor(() => Replica(Victim).GetProperty("state").GetProperty("pagesScrubbed").GetInt64()
             > 11_000);
@@ -102,35 +92,33 @@ public sealed class DamagedFilesTests : IDisposable
     [Fact]
     public void A_replica_that_cannot_read_its_memory_any_more_starts_again_and_repairs_itself()
     {
-        string drive = Filled();
-        _cluster.Bfs("replica", "start", $"{Victim}").Succeeded();
-        int? before = _cluster.PidOf(Victim);
+        string drive = Filled(bytes: 4_000_000);
+        Bfs("replica", "start", $"{Victim}");
+        int? before = Cluster.PidOf(Victim);
         // An access to a mapping beyond the end of its file raises the same signal.
-        _cluster.Work(_cluster.Home, $"truncate -s 1M replica-{Victim}/state.image");
-        ClusterFixture.WaitFor(() => _cluster.PidOf(Victim) is { } pid && pid != before);
+        Cluster.Work(Cluster.Home, $"truncate -s 1M replica-{Victim}/state.image");
+        ClusterFixture.WaitFor(() => Cluster.PidOf(Victim) is { } pid && pid != before);
         ClusterFixture.WaitFor(() => Replica(Victim).GetProperty("reachable").GetBoolean()
             && StateOf(Victim) is { Fetched: > 0 });
-        _cluster.PassCheckpoint(drive);
-        Assert.Contains("memory that could not be read", File.ReadAllText(FileOf("replica.log")),
-            StringComparison.Ordinal);
+        Cluster.PassCheckpoint(drive);
+        Assert.Contains("memory that could not be read", File.ReadAllText(FileOf("replica.log")));
     }
 
     [Fact]
     public void A_drive_is_started_with_the_three_replicas_that_are_well()
     {
-        _cluster.Init();
-        File.WriteAllText(_cluster.Files.ReplicaKey(new ReplicaId(Victim)), "not a key");
-        CommandResult start = _cluster.Bfs("cluster", "start", "--for-mount").Succeeded();
-        Assert.Contains($"replica {Victim} did not start", start.Error, StringComparison.Ordinal);
-        Assert.Contains($"started replicas {string.Join(", ", TestedCluster.All.Except([Victim]))};", start.Output,
-            StringComparison.Ordinal);
+        Cluster.Init("--size", "64M");
+        File.WriteAllText(Cluster.Files.ReplicaKey(new ReplicaId(Victim)), "not a key");
+        CommandResult start = Cluster.Bfs("cluster", "start", "--for-mount").Succeeded();
+        Assert.Contains($"replica {Victim} did not start", start.Error);
+        Assert.Contains($"started replicas {string.Join(", ", TestedCluster.All.Except([Victim]))};", start.Output);
     }
 
     [Fact]
     [Trait("Category", "Long")]
-    public void Whatever_became_of_the_files_all_four_end_alike()
+    public void A_replica_with_deleted_truncated_or_changed_files_ends_like_the_others()
     {
-        string drive = Filled();
+        string drive = Filled(bytes: 40_000_000);
         Assert.True(FetchedAfter(drive, () => File.Delete(FileOf("state.image")), wereDamaged: true) > 8_000);
         Assert.True(FetchedAfter(drive, DeleteAll, wereDamaged: false) > 8_000);
         Assert.True(FetchedAfter(drive, TruncateImage, wereDamaged: true) > 8_000);
@@ -144,7 +132,7 @@ public sealed class DamagedFilesTests : IDisposable
             meta[33] ^= 4;
             File.WriteAllBytes(FileOf("state.meta"), meta);
             // Something to fetch: more batches than the others remember. Each sync waits, so that there are as many.
-            _cluster.Work(drive, "seq 700 | while read i; do echo $i > meanwhile$i; sync meanwhile$i; done");
+            Cluster.Work(drive, "seq 700 | while read i; do echo $i > meanwhile$i; sync meanwhile$i; done");
         }
     }
 
@@ -165,7 +153,7 @@ public sealed class DamagedFilesTests : IDisposable
     /// <summary>How many pages the victim fetches when it is started with files that were damaged so.</summary>
     private long FetchedAfter(string drive, Action damage, bool wereDamaged)
     {
-        _cluster.Bfs("replica", "stop", $"{Victim}");
+        Cluster.Bfs("replica", "stop", $"{Victim}");
         damage();
         StartAndCompare(drive);
         Assert.Equal(wereDamaged, StateOf(Victim).WereDamaged);

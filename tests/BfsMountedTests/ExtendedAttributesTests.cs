@@ -4,23 +4,18 @@ using System.Text;
 namespace BfsTests.Mounted;
 
 /// <summary>Extended attributes of files on a drive that is mounted with them.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed partial class ExtendedAttributesTests : IDisposable
+public sealed partial class ExtendedAttributesTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
-    public void Copies_keep_them_and_other_machines_see_them()
+    public void Extended_attributes_are_copied_and_seen_by_other_machines()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first", "-o", "xattr");
-        string second = _cluster.Mount("second", "-o", "xattr"), without = _cluster.Mount("without");
+        string[] drives = Borrow("xattr", "xattr", "rw");
+        (string first, string second, string without) = (drives[0], drives[1], drives[2]);
         File.WriteAllText(Path.Combine(first, "file"), "content");
         byte[] value = Encoding.UTF8.GetBytes("blue");
         Assert.Equal(0, Set(Path.Combine(first, "file"), "user.color", value, value.Length, 0));
-        _cluster.Work(first, "cp --preserve=xattr file copy; mv copy moved");
+        Cluster.Work(first, "cp --preserve=xattr file copy; mv copy moved");
         byte[] room = new byte[100];
         Assert.Equal(value.Length, Get(Path.Combine(second, "moved"), "user.color", room, room.Length));
         Assert.Equal(value, room[..value.Length]);

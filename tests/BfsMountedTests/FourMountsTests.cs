@@ -9,9 +9,8 @@ namespace BfsTests.Mounted;
 /// Four mounts work on the same few files at random while one replica after the other is killed and started again.
 /// Whatever programs saw must be what a single plain directory could have shown them, one call after the other.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class FourMountsTests : IDisposable
+public sealed class FourMountsTests : ClusterTest
 {
     private const int Mounts = 4;
     private const string Fresh = "attr_timeout=0,entry_timeout=0";
@@ -77,33 +76,28 @@ public sealed class FourMountsTests : IDisposable
         END
         """;
 
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
     [Trait("Category", "Long")]
-    public void Mounts_see_one_directory_while_replicas_die() => Check(Work, operations: 60, new DirectoryModel());
-
-    [Fact]
-    [Trait("Category", "Long")]
-    public void Mounts_see_one_tree_while_replicas_die() =>
-        Check(TreeWork, operations: TestSize.Of(300, longRun: 1000), new TreeModel());
-
-    private void Check(string work, int operations, ISequentialModel model)
+    public void Mounts_see_one_directory_and_one_tree_while_replicas_die()
     {
-        _cluster.Start("--size", "64M");
-        string[] mounts = [.. Enumerable.Range(0, Mounts).Select(i => _cluster.Mount($"drive{i}", "-o", Fresh))];
-        _cluster.Work(mounts[0], "mkdir -p a/b c");
-        Process[] workers = [.. mounts.Select((m, i) => _cluster.Launch("bash", "-c",
+        Cluster.Start("--size", "64M");
+        string[] mounts = [.. Enumerable.Range(0, Mounts).Select(i => Cluster.Mount($"drive{i}", "-o", Fresh))];
+        Cluster.Work(mounts[0], "mkdir -p a/b c");
+        Check(mounts, Work, operations: 60, new DirectoryModel());
+        Check(mounts, TreeWork, operations: TestSize.Of(300, longRun: 1000), new TreeModel());
+    }
+
+    private void Check(string[] mounts, string work, int operations, ISequentialModel model)
+    {
+        Process[] workers = [.. mounts.Select((m, i) => Cluster.Launch("bash", "-c",
             $"set -euo pipefail; cd '{m}'; mount=m{i} seed={i + 1} operations={operations}\n{work}"))];
         Task<string>[] logs = [.. workers.Select(w => w.StandardOutput.ReadToEndAsync())];
         Task<string>[] errors = [.. workers.Select(w => w.StandardError.ReadToEndAsync())];
         for (int victim = 0; workers.Any(w => !w.HasExited); victim = (victim + 1) % TestedCluster.N)
         {
-            ClusterFixture.Kill(_cluster.PidOf(victim)!.Value);
-            _cluster.Bfs("cluster", "start").Succeeded();
-            _cluster.Bfs("status", "--wait", "60").Succeeded();
+            KillReplica(victim);
+            Bfs("cluster", "start");
+            Bfs("status", "--wait", "60");
         }
         Assert.All(errors, e => Assert.True(e.Result.Length == 0, e.Result));
         HistoryEntry[] history = [.. logs.SelectMany((l, i) =>
@@ -181,14 +175,17 @@ public sealed class FourMountsTests : IDisposable
             string[] words = Words(operation);
             SortedSet<string> paths =
                 new(state.Split(' ', StringSplitOptions.RemoveEmptyEntries), StringComparer.Ordinal);
-            string result = words[0] == "list"
-                ? "=" + string.Join(',', paths.Where(p => p[..^3] == words[1]).Select(Path.GetFileName))
-                : (words[0] == "make" ? paths.Add(words[1]) : paths.Remove(words[1])) ? "yes" : "no";
-            if (words[0] == "move" && result == "yes")
+            if (words[0] == "list")
+            {
+                string names = string.Join(',', paths.Where(p => p[..^3] == words[1]).Select(Path.GetFileName));
+                return (state, Encoding.Latin1.GetBytes("=" + names));
+            }
+            bool isDone = words[0] == "make" ? paths.Add(words[1]) : paths.Remove(words[1]);
+            if (words[0] == "move" && isDone)
             {
                 paths.Add(words[2]);
             }
-            return (string.Join(' ', paths), Encoding.Latin1.GetBytes(result));
+            return (string.Join(' ', paths), Encoding.Latin1.GetBytes(isDone ? "yes" : "no"));
         }
     }
 

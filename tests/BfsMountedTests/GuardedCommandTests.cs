@@ -5,32 +5,23 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsTests.Mounted;
 
 namespace BfsTests.Mounted;
 
-/// <summary>
-/// Administrators' commands and mistakes on one running cluster. Commands whose output does not matter run in this
-/// process, which saves most of the time.
-/// </summary>
-[Trait("Category", "Mounted")]
+/// <summary>Administrators' commands and mistakes on one running cluster.</summary>
 [Collection("Operating")]
-public sealed partial class GuardedCommandTests : IDisposable
+public sealed partial class GuardedCommandTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
+    private string Home => Cluster.Home;
 
-    private string Home => _cluster.Home;
-
-    private ClusterConfig Members => new MemberChanges(_cluster.Files, new Caution(DryRun: true, Force: false)).Members;
-
-    public void Dispose() => _cluster.Dispose();
+    private ClusterConfig Members => new MemberChanges(Cluster.Files, new Caution(DryRun: true, Force: false)).Members;
 
     [Fact]
     public void Mistakes_are_refused_or_explained_and_lose_no_key()
     {
-        _cluster.Start("--size", "64M");
+        Cluster.Start("--size", "64M");
         ClusterFixture.WaitFor(() =>
-            _cluster.Status().GetProperty("version").ToString() == $"{ProtocolVersion.Latest}");
+            Cluster.Status().GetProperty("version").ToString() == $"{ProtocolVersion.Latest}");
         ClientsHaveNames();
         ADryRunChangesNothing();
         TheLoserOfARaceIsTold();
@@ -46,7 +37,7 @@ public sealed partial class GuardedCommandTests : IDisposable
         using var signer = P256.NewSigner();
         string key = PublicKeyText.Of(PublicKeys.ToPoint(signer.ExportParameters(false).Q));
         Succeeds(Home, $"client add --name laptop --public-key {key[..50]} {key[50..]}");
-        Assert.False(File.Exists(_cluster.Files.ClientKey(new ClientId(1032))));
+        Assert.False(File.Exists(Cluster.Files.ClientKey(new ClientId(1032))));
         Refused("that of client 1032", Home, $"client add --public-key {key}");
         Refused("client 1032 is named", Home, "client invite --name Laptop");
         Succeeds(Home, "client add --name Laptop");
@@ -59,30 +50,29 @@ public sealed partial class GuardedCommandTests : IDisposable
 
         Succeeds(Home, "client invite --name guest --uid 1000");
         Assert.Matches("1034 .* guest .* users 1000 .* invited until",
-            _cluster.Bfs("client", "list").Succeeded().Output);
+            Bfs("client", "list"));
         Refused("has not joined yet", Home, "client revoke guest");
         Succeeds(Home, "invitation withdraw guest");
     }
 
     private void ADryRunChangesNothing()
     {
-        string[] Keys() => [.. Directory.GetFiles(_cluster.Files.Keys).Order().Select(File.ReadAllText)];
-        (string[] keys, long number, int? pid) = (Keys(), Members.LastNumber, _cluster.PidOf(1));
-        Assert.Contains("revoke client 1032 \"laptop\"",
-            _cluster.Bfs("client", "revoke", "laptop", "--dry-run").Succeeded().Output, StringComparison.Ordinal);
+        string[] Keys() => [.. Directory.GetFiles(Cluster.Files.Keys).Order().Select(File.ReadAllText)];
+        (string[] keys, long number, int? pid) = (Keys(), Members.LastNumber, Cluster.PidOf(1));
+        Assert.Contains("revoke client 1032 \"laptop\"", Bfs("client", "revoke", "laptop", "--dry-run"));
         Assert.All(["client add", "replica stop 1", "replica replace 1 --host localhost", "administrator rotate"],
             command => Succeeds(Home, $"{command} --dry-run"));
         Assert.Equal(keys, Keys());
-        Assert.Equal((number, pid), (Members.LastNumber, _cluster.PidOf(1)));
+        Assert.Equal((number, pid), (Members.LastNumber, Cluster.PidOf(1)));
     }
 
     private void TheLoserOfARaceIsTold()
     {
-        var slow = new MemberChanges(_cluster.Files);
+        var slow = new MemberChanges(Cluster.Files);
         ClientId place = slow.FreeClient();
         Succeeds(Home, "client add --name first");
         Assert.Contains("another change came first (add client 1034 \"first\"",
-            Assert.Throws<CommandException>(() => Add(slow, place)).Message, StringComparison.Ordinal);
+            Assert.Throws<CommandException>(() => Add(slow, place)).Message);
         RequireSettledKey(place);
     }
 
@@ -96,15 +86,14 @@ public sealed partial class GuardedCommandTests : IDisposable
             command => Refused(reason, Home, command));
         Succeeds(Home, "replica stop 2 --force");
 
-        var impatient = new MemberChanges(_cluster.Files) { Timeout = TimeSpan.Zero };
+        var impatient = new MemberChanges(Cluster.Files) { Timeout = TimeSpan.Zero };
         ClientId place = impatient.FreeClient();
         string timedOut = Assert.Throws<CommandException>(() => Add(impatient, place)).Message;
-        Assert.Contains(Assert.Single(Directory.GetFiles(_cluster.Files.Keys, "*.made-*")), timedOut,
-            StringComparison.Ordinal);
+        Assert.Contains(Assert.Single(Directory.GetFiles(Cluster.Files.Keys, "*.made-*")), timedOut);
 
         // The drive has stopped already.
         Succeeds(Home, "replica stop 0");
-        _cluster.Bfs("cluster", "start").Succeeded();
+        Bfs("cluster", "start");
         Succeeds(Home, $"sign --yes {ProposalIn(timedOut)}");
         RequireSettledKey(place);
     }
@@ -112,7 +101,7 @@ public sealed partial class GuardedCommandTests : IDisposable
     private (string Ben, string Cleo) TwoOfThreeMustSign()
     {
         (string ben, string cleo) = (NewMachine("ben"), NewMachine("cleo"));
-        string bensEntry = _cluster.Bfs("administrator", "key", "--name", "ben", "--cluster", ben).Succeeded().Output;
+        string bensEntry = Bfs("administrator", "key", "--name", "ben", "--cluster", ben);
         Succeeds(cleo, "administrator key --name cleo");
         string all = $"administrator {bensEntry.Trim()} {EntryOf("cleo", cleo)}";
         Refused("is not the key of an administrator", ben, "client revoke laptop");
@@ -121,12 +110,12 @@ public sealed partial class GuardedCommandTests : IDisposable
         Refused("retires your own key", Home, $"administrator set {EntryOf("cleo", cleo)}");
         Succeeds(Home, $"administrator set {all} --signatures 2");
 
-        string revoke = ProposalIn(_cluster.Bfs("client", "revoke", "laptop").Succeeded().Output);
+        string revoke = ProposalIn(Bfs("client", "revoke", "laptop"));
         Refused("has signed already", Home, $"sign --yes {revoke}");
         Assert.False(Members.Clients.Single(c => c.Name == "laptop").IsRevoked);
         string piped = $"fold -w 60 <<< 'please: {revoke}' | sed 's/^/> /' "
             + $"| dotnet {ClusterFixture.Program} sign --cluster {ben}";
-        string said = _cluster.Work("/", $"! {piped} 2>&1 && {piped} --yes");
+        string said = Cluster.Work("/", $"! {piped} 2>&1 && {piped} --yes");
         Assert.All(["revoke client 1032 \"laptop\"", "signed by administrator: 1 of 2", "nothing was signed",
             "may do nothing any more"],
             words => Assert.Contains(words, said, StringComparison.Ordinal));
@@ -139,25 +128,25 @@ public sealed partial class GuardedCommandTests : IDisposable
         string thief = NewMachine("thief");
         Directory.CreateDirectory(new ClusterDirectory(thief).Keys);
         File.Copy(new ClusterDirectory(ben).AdministratorKey, new ClusterDirectory(thief).AdministratorKey);
-        string overtaken = ProposalIn(_cluster.Bfs("client", "add").Succeeded().Output);
-        string rotate = ProposalIn(_cluster.Bfs("administrator", "rotate", "--cluster", ben).Succeeded().Output);
+        string overtaken = ProposalIn(Bfs("client", "add"));
+        string rotate = ProposalIn(Bfs("administrator", "rotate", "--cluster", ben));
         Assert.Equal(EntryOf("ben", thief), EntryOf("ben", ben));
         Succeeds(cleo, $"sign --yes {rotate}");
 
         Refused("is a retired key of ben", thief, "client add");
         Refused("outdated: another change came first (make the administrators", cleo, $"sign --yes {overtaken}");
-        Assert.Matches("ben .* here", _cluster.Bfs("administrator", "list", "--cluster", ben).Succeeded().Output);
+        Assert.Matches("ben .* here", Bfs("administrator", "list", "--cluster", ben));
     }
 
     /// <summary>The successor runs where its predecessor's monitor and key holder are left.</summary>
     private void AReplacementIsCompletedElsewhere(string cleo)
     {
         ClusterFixture.WaitFor(() => Run(Home, "replica stop 2 --dry-run").ExitCode == 0);
-        string said = _cluster.Bfs("replica", "replace", "2", "--host", "localhost").Succeeded().Output;
+        string said = Bfs("replica", "replace", "2", "--host", "localhost");
         Succeeds(cleo, $"sign --yes {ProposalIn(said)}");
-        ClusterFixture.WaitFor(() => _cluster.PidOf(2) is null);
+        ClusterFixture.WaitFor(() => Cluster.PidOf(2) is null);
         Succeeds(Home, "client list");
-        _cluster.Bfs("replica", "start", "2").Succeeded();
+        Bfs("replica", "start", "2");
     }
 
     private void OperatorsReplaceLostKeys(string ben)
@@ -165,32 +154,32 @@ public sealed partial class GuardedCommandTests : IDisposable
         string machine = NewMachine("operator");
         Refused("no key of a present replica", machine, "administrator set ben --signatures 1 --operators");
         Directory.CreateDirectory(new ClusterDirectory(machine).Keys);
-        File.Copy(_cluster.Files.ReplicaKey(new ReplicaId(1)),
+        File.Copy(Cluster.Files.ReplicaKey(new ReplicaId(1)),
             new ClusterDirectory(machine).ReplicaKey(new ReplicaId(1)));
-        string said = _cluster.Bfs("administrator", "set", "ben", "--signatures", "1", "--operators",
+        string said = Cluster.Bfs("administrator", "set", "ben", "--signatures", "1", "--operators",
             "--cluster", machine).Succeeded().Output;
-        Assert.Contains($"signed by replica 1: 1 of {TestedCluster.Quorum}", said, StringComparison.Ordinal);
+        Assert.Contains($"signed by replica 1: 1 of {TestedCluster.Quorum}", said);
         Succeeds(Home, $"sign --yes {ProposalIn(said)}");
         Succeeds(ben, "client revoke first");
         Refused("is a retired key of administrator", Home, "client add");
-        Assert.Empty(Directory.GetFiles(_cluster.Files.Keys, "*.made-*"));
+        Assert.Empty(Directory.GetFiles(Cluster.Files.Keys, "*.made-*"));
     }
 
-    private void Add(MemberChanges changes, ClientId place) => changes.Make(_cluster.Files.ClientKey(place),
+    private void Add(MemberChanges changes, ClientId place) => changes.Make(Cluster.Files.ClientKey(place),
         key => new MemberChange { Number = 0, Principal = place.Value, Name = "late", PublicKey = key });
 
     private void RequireSettledKey(ClientId id)
     {
-        ClusterConfig members = new MemberChanges(_cluster.Files).Members;
+        ClusterConfig members = new MemberChanges(Cluster.Files).Members;
         Assert.Equal(members.Clients[members.ClientIndex(id)].PublicKey.ToArray(),
-            KeyFiles.ReadPublic(_cluster.Files.ClientKey(id)));
-        Assert.Empty(Directory.GetFiles(_cluster.Files.Keys, "*.made-*"));
+            KeyFiles.ReadPublic(Cluster.Files.ClientKey(id)));
+        Assert.Empty(Directory.GetFiles(Cluster.Files.Keys, "*.made-*"));
     }
 
     private string NewMachine(string name)
     {
-        var machine = new ClusterDirectory(Directory.CreateDirectory(_cluster.PathOf(name)).FullName);
-        File.Copy(_cluster.Files.ClusterFile, machine.ClusterFile);
+        var machine = new ClusterDirectory(Directory.CreateDirectory(Cluster.PathOf(name)).FullName);
+        File.Copy(Cluster.Files.ClusterFile, machine.ClusterFile);
         return machine.Path;
     }
 
@@ -199,21 +188,17 @@ public sealed partial class GuardedCommandTests : IDisposable
 
     private static string ProposalIn(string output) => Assert.Single(Proposal().Matches(output)).Value;
 
-    private static void Succeeds(string machine, string command) => Run(machine, command).Succeeded();
+    private void Succeeds(string machine, string command) => Run(machine, command).Succeeded();
 
-    private static void Refused(string reason, string machine, string command)
+    private void Refused(string reason, string machine, string command)
     {
         CommandResult result = Run(machine, command);
         Assert.True(result.ExitCode != 0 && result.Error.Contains(reason, StringComparison.Ordinal),
             $"{command}: {result}");
     }
 
-    private static CommandResult Run(string machine, string command)
-    {
-        using var error = new StringWriter();
-        return new CommandResult(CommandTree.Run([.. command.Split(' '), "--cluster", machine], TextWriter.Null, error),
-            "", error.ToString());
-    }
+    private CommandResult Run(string machine, string command) =>
+        Cluster.Bfs([.. command.Split(' '), "--cluster", machine]);
 
     [GeneratedRegex("bfs-proposal-[a-z0-9]+")]
     private static partial Regex Proposal();

@@ -10,20 +10,13 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// The conditions of docs/operate/health.md come and go on one real cluster. Full disks: FullDiskTests.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Operating")]
-public sealed class HealthTests : IDisposable
+public sealed class HealthTests() : ClusterTest(takesFaults: true)
 {
-    private readonly ClusterFixture _cluster = new() { TakesFaults = true };
-
-    public void Dispose() => _cluster.Dispose();
-
-    private ClusterConfig Config => ClusterFile.Read(_cluster.Files.ClusterFile);
-
     [Fact]
     public async Task Each_condition_comes_and_goes()
     {
-        _cluster.Start("--size", "16M");
+        Cluster.Start("--size", "16M");
         AwaitHealthy();
         FillDrive();
         await CutAllLinksAsync();
@@ -33,17 +26,17 @@ public sealed class HealthTests : IDisposable
 
     private void FillDrive()
     {
-        string drive = _cluster.Mount();
-        _cluster.Work(drive, "fallocate -l $(($(df --output=avail -B1 . | tail -1) - 800000)) large; sync large");
+        string drive = Cluster.Mount();
+        Cluster.Work(drive, "fallocate -l $(($(df --output=avail -B1 . | tail -1) - 800000)) large; sync large");
         Await("space", Warning, "nearly full");
-        _cluster.Work(drive, "dd if=/dev/zero of=rest bs=16K conv=fsync 2> /dev/null || true");
+        Cluster.Work(drive, "dd if=/dev/zero of=rest bs=16K conv=fsync 2> /dev/null || true");
         Await("space", Critical, "the drive is full");
-        _cluster.Work(drive, "rm large rest; mkdir d; cd d; seq 1900 | xargs touch; sync .");
+        Cluster.Work(drive, "rm large rest; mkdir d; cd d; seq 1900 | xargs touch; sync .");
         Await("inodes", Warning, "of 2048 inodes free");
-        _cluster.Work(drive, "cd d; seq 1901 2100 | xargs touch 2> /dev/null || true");
+        Cluster.Work(drive, "cd d; seq 1901 2100 | xargs touch 2> /dev/null || true");
         Await("inodes", Critical, "no file can be created");
-        _cluster.Work(drive, "rm -r d");
-        _cluster.Bfs("unmount", drive).Succeeded();
+        Cluster.Work(drive, "rm -r d");
+        Bfs("unmount", drive);
         AwaitHealthy();
     }
 
@@ -53,42 +46,42 @@ public sealed class HealthTests : IDisposable
         await CutAsync(ulong.MaxValue);
         Await("execution", Critical,
             $"replica 0 does not hear replicas {string.Join(", ", TestedCluster.All[1..])}");
-        CommandResult check = _cluster.Bfs("status", "--check");
+        CommandResult check = Cluster.Bfs("status", "--check");
         Assert.Equal(2, check.ExitCode);
         Assert.Matches(@"\A(\d) of \1 replicas can be reached, but .*; nothing has executed .* \[execution\].*\n\z",
             check.Output);
-        Assert.Contains(JsonDocument.Parse(_cluster.Bfs("doctor", "--json").Output).RootElement.GetProperty("checks")
+        Assert.Contains(JsonDocument.Parse(Cluster.Bfs("doctor", "--json").Output).RootElement.GetProperty("checks")
             .EnumerateArray(), finding => finding.GetProperty("check").GetString() == "execution"
                 && finding.GetProperty("condition").GetString() == "broken");
         await CutAsync(0);
         AwaitHealthy();
 
-        Task CutAsync(ulong mask) => Task.WhenAll(Config.Replicas.Select(replica => MonitorClient.CutAsync(replica,
-            mask & ~(1UL << replica.Id.Value), mask & ~(1UL << replica.Id.Value), TimeSpan.FromSeconds(30))));
+        Task CutAsync(ulong mask) => Task.WhenAll(Cluster.Config.Replicas.Select(replica => MonitorClient.CutAsync(
+            replica, mask & ~(1UL << replica.Id.Value), mask & ~(1UL << replica.Id.Value), TimeSpan.FromSeconds(30))));
     }
 
     /// <summary>One of the replicas returns with a wrong clock, and poses as a later build.</summary>
     private void LoseQuorum()
     {
-        Stop(2);
+        Cluster.Stop(2);
         Await("replicas", Warning, "replica 2 does not answer");
         int[] more = [.. TestedCluster.All.Except([2]).TakeLast(TestedCluster.F)];
-        _cluster.Stop(more[1..]);
+        Cluster.Stop(more[1..]);
         Await("tolerance", Warning, $"no fault is left to tolerate without replica{(more.Length > 1 ? "s" : "")} 2");
-        _cluster.Work(_cluster.Home, "cp -a --sparse=always replica-2 ../old");
-        Stop(more[0]);
+        Cluster.Work(Cluster.Home, "cp -a --sparse=always replica-2 ../old");
+        Cluster.Stop(more[0]);
         Await("quorum", Critical, $"{TestedCluster.Quorum - 1} of {TestedCluster.N} replicas can be reached");
-        _cluster.StartReplicas(more);
+        Cluster.StartReplicas(more);
 
-        string clock = _cluster.PathOf("clock");
+        string clock = Cluster.PathOf("clock");
         FakeClock.Set(clock, TimeSpan.FromSeconds(-7));
-        foreach (string[] variable in FakeClock.Variables(FakeClock.Build(_cluster.PathOf("clock.so")), clock)
+        foreach (string[] variable in FakeClock.Variables(FakeClock.Build(Cluster.PathOf("clock.so")), clock)
             .Append("BFS_TEST_VERSION=99").Select(text => text.Split('=', 2)))
         {
-            _cluster.Variables[variable[0]] = variable[1];
+            Cluster.Variables[variable[0]] = variable[1];
         }
-        Start(2);
-        _cluster.Variables.Clear();
+        Cluster.StartReplicas(2);
+        Cluster.Variables.Clear();
         Await("versions", Warning, "protocol version 99 on replica 2");
         Await("clocks", Warning, "the clock of replica 2 is");
         FakeClock.Set(clock, TimeSpan.Zero);
@@ -100,33 +93,27 @@ public sealed class HealthTests : IDisposable
     private void RestoreOldCopy()
     {
         // The copy must be two starts old: its next start continues with the key counter of the first.
-        Stop(2);
-        Start(2);
+        Cluster.Stop(2);
+        Cluster.StartReplicas(2);
         AwaitHealthy();
-        Stop(2);
-        _cluster.Work(_cluster.Home, "rm -r replica-2; mv ../old replica-2");
-        Start(2);
-        Assert.Contains("move replica-2/ out", Await("replicas", Warning, "replica 2 was restored").Remedy,
-            StringComparison.Ordinal);
+        Cluster.Stop(2);
+        Cluster.Work(Cluster.Home, "rm -r replica-2; mv ../old replica-2");
+        Cluster.StartReplicas(2);
+        Assert.Contains("move replica-2/ out", Await("replicas", Warning, "replica 2 was restored").Remedy);
 
         // To an observer that expects frequent recoveries, those that were never restarted are overdue.
-        ClusterConfig hasty = Config with { WatchdogSeconds = 1, RecoveryAlarmSeconds = 1 };
-        ClusterFixture.WaitFor(() => StatusSample.TakeWithoutProbe(_cluster.Files, hasty, null, default).Checks
+        ClusterConfig hasty = Cluster.Config with { WatchdogSeconds = 1, RecoveryAlarmSeconds = 1 };
+        ClusterFixture.WaitFor(() => StatusSample.TakeWithoutProbe(Cluster.Files, hasty, null, default).Checks
             .Any(check => check.Cause.Contains("replica 0 has run for", StringComparison.Ordinal)));
 
-        Stop(2);
-        _cluster.Work(_cluster.Home, "mv replica-2 ../old");
-        Start(2);
+        Cluster.Stop(2);
+        Cluster.Work(Cluster.Home, "mv replica-2 ../old");
+        Cluster.StartReplicas(2);
         AwaitHealthy();
     }
 
-    /// <summary>Without the guard, which refuses while another replica is down or just slow.</summary>
-    private void Stop(int replica) => _cluster.Stop(replica);
-
-    private void Start(int replica) => _cluster.StartReplicas(replica);
-
     private HealthCheck Await(string name, HealthLevel level, string cause) =>
-        _cluster.AwaitCheck(name, level, cause);
+        Cluster.AwaitCheck(name, level, cause);
 
-    private void AwaitHealthy() => _cluster.AwaitStatus(status => status.Health == 0);
+    private void AwaitHealthy() => Cluster.AwaitStatus(status => status.Health == 0);
 }

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using BfsClient.Commands.Status;
-using BfsCore.Hosting;
 
 namespace BfsTests.Mounted;
 
@@ -15,13 +14,12 @@ internal static class HealthWaiting
     {
         for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(200))
         {
-            ClusterStatus status =
-                StatusSample.Take(cluster.Files, ClusterFile.Read(cluster.Files.ClusterFile), null, TimeSpan.Zero);
+            ClusterStatus status = StatusSample.Take(cluster.Files, cluster.Config, null, TimeSpan.Zero);
             if (condition(status))
             {
                 return status;
             }
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"it never came: {StatusText.Summary(status)}");
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"the status stays: {StatusText.Summary(status)}");
         }
     }
 }

@@ -1,49 +1,38 @@
-using BfsCore;
-using BfsCore.Hosting;
-using BfsTests.Mounted;
-
 namespace BfsTests.Mounted;
 
 /// <summary>What "cluster init" and "replica replace" say about hosts that the others may not reach.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class HostNameTests : IDisposable
+public sealed class HostNameTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
-
     // The resolver then sends no query.
-    public HostNameTests() => _cluster.Variables["RES_OPTIONS"] = "attempts:0";
-
-    public void Dispose() => _cluster.Dispose();
+    public HostNameTests() => Cluster.Variables["RES_OPTIONS"] = "attempts:0";
 
     [Fact]
     public void Init_refuses_loopback_among_other_machines()
     {
-        CommandResult init = _cluster.Bfs("cluster", "init", "--host", "localhost,b.invalid,c.invalid,d.invalid");
+        CommandResult init = Cluster.Bfs("cluster", "init", "--host", "localhost,b.invalid,c.invalid,d.invalid");
         Assert.Equal(2, init.ExitCode);
-        Assert.Contains("the other replicas cannot reach localhost", init.Error, StringComparison.Ordinal);
-        Assert.False(Directory.Exists(_cluster.Home));
+        Assert.Contains("the other replicas cannot reach localhost", init.Error);
+        Assert.False(Directory.Exists(Cluster.Home));
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Replace_needs_force_for_a_name_that_does_not_resolve()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
-        ClusterConfig config = ClusterFile.Read(_cluster.Files.ClusterFile);
-        ClusterFile.Write(_cluster.Files.ClusterFile, config with
+        Cluster.Init("--size", "64M", "--tolerate", "byzantine");
+        Cluster.Configure(config => config with
         {
-            WatchdogSeconds = 0,
             Replicas = [.. config.Replicas.SkipLast(1), config.Replicas[3] with { Host = "lost.invalid" }],
         });
-        _cluster.Bfs("cluster", "start").Succeeded();
-        CommandResult refused = _cluster.Bfs("replica", "replace", "3", "--host", "typo.invalid");
+        Bfs("cluster", "start");
+        CommandResult refused = Cluster.Bfs("replica", "replace", "3", "--host", "typo.invalid");
         Assert.Equal(1, refused.ExitCode);
-        Assert.Contains("the name typo.invalid does not resolve here", refused.Error, StringComparison.Ordinal);
-        Assert.Empty(ClusterFile.Read(_cluster.Files.ClusterFile).Changes);
+        Assert.Contains("the name typo.invalid does not resolve here", refused.Error);
+        Assert.Empty(Cluster.Config.Changes);
         Assert.Contains("warning: the name typo.invalid",
-            _cluster.Bfs("replica", "replace", "3", "--host", "typo.invalid", "--force").Succeeded().Error,
-            StringComparison.Ordinal);
+            Cluster.Bfs("replica", "replace", "3", "--host", "typo.invalid", "--force").Succeeded().Error);
         // The mistake can be corrected.
-        Assert.Empty(_cluster.Bfs("replica", "replace", "3", "--host", "localhost").Succeeded().Error.Trim());
+        Assert.Empty(Cluster.Bfs("replica", "replace", "3", "--host", "localhost").Succeeded().Error.Trim());
     }
 }

@@ -8,21 +8,18 @@ using BfsCore.Hosting.Joining;
 
 namespace BfsTests.Mounted;
 
-/// <summary>scripts/join-trial.sh on loopback, where a directory stands for each machine.</summary>
-[Trait("Category", "Mounted")]
-[Collection("Operating")]
-public sealed class JoinTests : IDisposable
+/// <summary>Founding and joining on loopback, where a directory stands for each machine.</summary>
+[Collection("Restarting")]
+public sealed class JoinTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
     private readonly List<Process> _founders = [];
 
     private static int Last => TestedCluster.Last;
 
-    public void Dispose()
+    private protected override void CleanUp()
     {
         _founders.ForEach(founder => founder.Kill());
         _founders.ForEach(founder => founder.Dispose());
-        _cluster.Dispose();
     }
 
     [Fact]
@@ -33,7 +30,7 @@ public sealed class JoinTests : IDisposable
         Assert.Contains("client 1024 \"laptop\"", On("laptop", "join", invitation).Succeeded().Output);
         Assert.Equal(1024, Join("laptop", invitation));
         Assert.Contains("used already", Refusal("thief", invitation));
-        string drive = _cluster.NewMountPoint("drive");
+        string drive = Cluster.NewMountPoint("drive");
         On("laptop", "mount", drive, "-o", "allow_other").Succeeded();
         Assert.Equal("1000\n", AsUser(drive, "echo hello > greeting; sync greeting; stat -c %u greeting"));
 
@@ -43,8 +40,8 @@ public sealed class JoinTests : IDisposable
 
         Replace();
         Assert.Equal("hello\n", AsUser(drive, "cp greeting copy; sync copy; cat copy"));
-        _cluster.UnmountAll();
-        string[] keys = [.. Directory.GetFiles(_cluster.PathOf(""), "*.key", SearchOption.AllDirectories)
+        Cluster.UnmountAll();
+        string[] keys = [.. Directory.GetFiles(Cluster.PathOf(""), "*.key", SearchOption.AllDirectories)
             .Select(File.ReadAllText)];
         Assert.Equal(TestedCluster.N + 4, keys.Length);
         Assert.Distinct(keys);
@@ -52,7 +49,7 @@ public sealed class JoinTests : IDisposable
 
     private void Found()
     {
-        Process creator = Launch("a", "cluster", "create", "--port", $"{_cluster.Port}", "--size", "64M",
+        Process creator = Launch("a", "cluster", "create", "--port", $"{Cluster.Port}", "--size", "64M",
             "--hosts", string.Join(',', TestedCluster.All.Select(_ => "127.0.0.1")), "--clients", "4", "--replica", "0",
             "--tolerate", TestedCluster.IsCrashOnly ? "crashes" : "byzantine");
         string invitation = "";
@@ -80,7 +77,7 @@ public sealed class JoinTests : IDisposable
 
     private void Replace()
     {
-        int port = _cluster.Port + TestedCluster.N;
+        int port = Cluster.Port + TestedCluster.N;
         string invitation =
             On("a", "replica", "invite", $"{Last}", "--host", "127.0.0.1", "--port", $"{port}").Succeeded().Output;
         using (new UdpClient(new IPEndPoint(IPAddress.Loopback, port)))
@@ -99,17 +96,17 @@ public sealed class JoinTests : IDisposable
         On("e", "status", "--wait", "120").Succeeded();
     }
 
-    private string AsUser(string drive, string script) => _cluster.Work(_cluster.PathOf(""),
+    private string AsUser(string drive, string script) => Cluster.Work(Cluster.PathOf(""),
         $"chmod 711 .; setpriv --reuid 1000 --regid 1000 --clear-groups sh -ec 'cd {drive}; {script}'");
 
-    private ClusterDirectory Of(string machine) => new(_cluster.PathOf(machine));
+    private ClusterDirectory Of(string machine) => new(Cluster.PathOf(machine));
 
     private CommandResult On(string machine, params string[] arguments) =>
-        _cluster.Bfs([.. arguments, "--cluster", Of(machine).Path]);
+        Cluster.Bfs([.. arguments, "--cluster", Of(machine).Path]);
 
     private Process Launch(string machine, params string[] arguments)
     {
-        _founders.Add(_cluster.Launch("dotnet", [ClusterFixture.Program, .. arguments, "--cluster", Of(machine).Path]));
+        _founders.Add(Cluster.Launch("dotnet", [ClusterFixture.Program, .. arguments, "--cluster", Of(machine).Path]));
         return _founders[^1];
     }
 

@@ -1,13 +1,11 @@
 using System.Text.Json;
 using BfsCore;
-using BfsTests.Mounted;
 
 namespace BfsTests.Mounted;
 
 /// <summary>All disks but one are destroyed, with all keys; the last one's directory gives back the drive.</summary>
-[Trait("Category", "Mounted")]
-[Collection("Operating")]
-public sealed class LastReplicaTests : IDisposable
+[Collection("Restarting")]
+public sealed class LastReplicaTests : ClusterTest
 {
     private const string Describe = """
         find . -printf '%p %y %m %U %G %n %T@ %l\n' | sort
@@ -15,15 +13,11 @@ public sealed class LastReplicaTests : IDisposable
         getfattr -d -m - -e hex folder/numbers
         """;
 
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
     public void Every_synced_file_comes_back_with_its_attributes_and_so_does_a_snapshot()
     {
-        string drive = _cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
-        string expected = _cluster.Work(drive, $"""
+        string drive = Cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
+        string expected = Cluster.Work(drive, $"""
             mkdir folder; seq 300000 > folder/numbers; ln folder/numbers hard; ln -s folder/numbers soft
             setfattr -n user.note -v text folder/numbers; setfacl -m u:1234:rw folder/numbers
             echo far | dd of=sparse bs=1M seek=5 status=none
@@ -31,9 +25,9 @@ public sealed class LastReplicaTests : IDisposable
             sync . folder hard sparse
             {Describe}
             """);
-        _cluster.Bfs("snapshot", "create", "before").Succeeded();
-        _cluster.Bfs("cluster", "resize", "128M").Succeeded();
-        string later = _cluster.Work(drive, $"""
+        Bfs("snapshot", "create", "before");
+        Bfs("cluster", "resize", "128M");
+        string later = Cluster.Work(drive, $"""
             rm hard folder/1*; seq 7 > folder/numbers; sync . folder folder/numbers
             {Describe}
             """);
@@ -48,17 +42,17 @@ public sealed class LastReplicaTests : IDisposable
         // A sync needs only a quorum, so the last replica may still be behind.
         long synced = Committed().Max();
         ClusterFixture.WaitFor(() => Committed()[^1] >= synced);
-        _cluster.Processes().ForEach(ClusterFixture.Kill);
-        _cluster.UnmountAll();
-        Directory.Move(_cluster.Files.Replica(new ReplicaId(TestedCluster.Last)), _cluster.PathOf("survivor"));
-        Directory.Delete(_cluster.Home, recursive: true);
+        Cluster.KillAll();
+        Cluster.UnmountAll();
+        Directory.Move(Cluster.Files.Replica(new ReplicaId(TestedCluster.Last)), Cluster.PathOf("survivor"));
+        Directory.Delete(Cluster.Home, recursive: true);
     }
 
-    private long[] Committed() => [.. _cluster.Status().GetProperty("replicas").EnumerateArray()
+    private long[] Committed() => [.. Cluster.Replicas()
         .Select(replica => replica.GetProperty("lastCommitted"))
         .Select(seq => seq.ValueKind == JsonValueKind.Number ? seq.GetInt64() : -1)];
 
-    private string Extract(string options) => _cluster.Work(_cluster.PathOf(""), $"""
+    private string Extract(string options) => Cluster.Work(Cluster.PathOf(""), $"""
         rm -rf restored drive.tar; mkdir restored
         dotnet '{ClusterFixture.Program}' rescue survivor --output drive.tar {options} >report 2>&1 || cat report
         tar -xpf drive.tar --numeric-owner --xattrs --xattrs-include='*' --warning=no-timestamp -C restored

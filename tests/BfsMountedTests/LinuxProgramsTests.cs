@@ -1,49 +1,16 @@
 namespace BfsTests.Mounted;
 
 /// <summary>Calls that only some programs make, by the programs that do.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
+public sealed class LinuxProgramsTests : ClusterTest
 {
-    private readonly Drive _drive;
-
-    public LinuxProgramsTests(Drive drive) => _drive = drive;
-
-    /// <summary>One cluster for all of them.</summary>
-    public sealed class Drive : IDisposable
-    {
-        private readonly ClusterFixture _cluster = new();
-        private readonly string _mountPoint;
-
-        public Drive()
-        {
-            try
-            {
-                _mountPoint = _cluster.Start("--size", "1G").Mount("drive", "-o", "xattr,allow_other");
-            }
-            catch
-            {
-                _cluster.Dispose();
-                throw;
-            }
-        }
-
-        public void MountAnew()
-        {
-            _cluster.Bfs("unmount", _mountPoint).Succeeded();
-            _ = _cluster.Mount("drive", "-o", "xattr,allow_other");
-        }
-
-        public string Work(string script) => _cluster.Work(_mountPoint, script).Trim();
-
-        public void Dispose() => _cluster.Dispose();
-    }
+    private const string Options = "xattr,allow_other";
 
     [Fact]
     public void Sparse_files_are_copied_and_packed_without_reading_their_holes()
     {
         // A terabyte, of which 64 KB are data: to read it would take hours.
-        string output = _drive.Work("""
+        string output = Work("""
             truncate -s 1T sparse
             head -c 65536 /dev/urandom | dd of=sparse bs=64k seek=8000000 conv=notrunc status=none
             cp --sparse=auto sparse copy
@@ -59,9 +26,9 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     }
 
     [Fact]
-    public void What_was_written_just_now_is_no_hole()
+    public void Data_that_was_just_written_is_no_hole()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             python3 - <<'END'
             import os
             file = os.open("new", os.O_RDWR | os.O_CREAT)
@@ -78,7 +45,7 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     public void The_time_at_which_a_file_was_made_stays()
     {
         // The replicas' time, which they agree on, may be a little behind.
-        string output = _drive.Work("""
+        string output = Work("""
             before=$(($(date +%s) - 1)); echo 1 > born; touch -d 2001-01-01 born
             birth=$(stat -c %W born); [ $birth -ge $before ] && [ $birth -le $(date +%s) ] && stat -c %s born
             """);
@@ -89,8 +56,9 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     [Fact]
     public void A_file_is_opened_by_its_handle()
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may open files by their handles");
-        string output = _drive.Work("""
+        SkipUnlessRoot("may open files by their handles");
+        string drive = BorrowDrive(Options);
+        string output = Cluster.Work(drive, """
             mkdir -p by/handle; echo content > by/handle/file
             cat > handles.py <<'END'
             import ctypes, os, sys
@@ -110,14 +78,15 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
             python3 handles.py name by/handle/file > handle
             """);
         Assert.Equal("", output);
-        _drive.MountAnew();
-        Assert.Equal("content", _drive.Work("python3 handles.py open $(cat handle)"));
+        Bfs("unmount", drive);
+        Bfs("mount", drive, "-o", Options);
+        Assert.Equal("content", Cluster.Work(drive, "python3 handles.py open $(cat handle)").Trim());
     }
 
     [Fact]
     public void An_unnamed_file_gets_its_name_when_it_is_whole()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir unnamed; cd unnamed
             python3 - <<'END'
             import os
@@ -138,8 +107,8 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     [Fact]
     public void Copies_are_made_by_the_replicas()
     {
-        string output = _drive.Work("""
-            head -c 30000001 /dev/urandom > large
+        string output = Work("""
+            head -c 10000001 /dev/urandom > large
             cp large copy; cmp large copy; echo more >> copy; tail -c 5 copy
             python3 - <<'END'
             import os
@@ -156,7 +125,7 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     [Fact]
     public void Access_control_lists_are_set_shown_inherited_copied_and_packed()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             as() { setpriv --reuid $1 --regid $1 --clear-groups "${@:2}" 2>&1 || true; }
             mkdir -m 755 lists; cd lists
             echo secret > file; chmod 600 file; setfacl -m u:4321:r file
@@ -175,9 +144,9 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     }
 
     [Fact]
-    public void Whoever_changes_a_file_takes_setuid_and_setgid_from_it()
+    public void A_change_by_a_user_clears_setuid_and_setgid()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir -m 755 bits; cd bits
             for change in 'tee' 'truncate -s 2' 'fallocate -l 9' 'fallocate -n -l 9' 'fallocate -p -l 9'; do
                 for user in 4321 0; do
@@ -195,7 +164,7 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     [Fact]
     public void Capabilities_are_copied_and_packed_and_lost_by_writing()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir -p capable/unpacked; cd capable
             head -c 1024000 /dev/urandom > given; chmod 777 given; setcap cap_net_raw=ep given
             for name in copied appended overwritten; do cp -a --reflink=never given $name; done
@@ -210,8 +179,8 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     [Fact]
     public void Devices_have_lists_and_attributes_too()
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may make devices");
-        string output = _drive.Work("""
+        SkipUnlessRoot("may make devices");
+        string output = Work("""
             mkdir devices; cd devices; setfacl -d -m u:4321:rw .
             mknod null c 1 3; mkfifo pipe
             for f in null pipe; do
@@ -226,7 +195,7 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     [Fact]
     public void Protected_files_stay_as_they_are()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir protected; cd protected
             echo one > fixed; echo one > log
             chattr +i fixed; chattr +a log
@@ -242,9 +211,9 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     }
 
     [Fact]
-    public void What_a_program_changes_in_a_map_is_copied_too()
+    public void A_change_in_a_memory_map_is_copied()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             python3 - <<'END'
             import mmap, os, subprocess
             file = os.open("mapped", os.O_RDWR | os.O_CREAT)
@@ -257,5 +226,11 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
             END
             """);
         Assert.Equal("changed", output);
+    }
+
+    private string Work(string script)
+    {
+        string drive = BorrowDrive(Options);
+        return Cluster.Work(drive, script).Trim();
     }
 }

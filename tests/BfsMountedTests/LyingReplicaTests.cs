@@ -8,25 +8,20 @@ using BfsCore.Messages.Misbehavior;
 namespace BfsTests.Mounted;
 
 /// <summary>A real replica lies, and the operator is told.</summary>
-[Trait("Category", "Mounted")]
-[Collection("Operating")]
-public sealed class LyingReplicaTests : IDisposable
+[Collection("Restarting")]
+public sealed class LyingReplicaTests() : ClusterTest(takesFaults: true)
 {
-    private readonly ClusterFixture _cluster = new() { TakesFaults = true };
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
     public void The_status_names_a_liar_within_ten_seconds_and_remembers_it_across_restarts()
     {
         TestedCluster.SkipUnlessLiesAreTolerated();
-        string drive = _cluster.Start("--size", "128M").Mount();
-        _cluster.Work(drive, "echo before > file && sync file");
+        string drive = Cluster.Start("--size", "128M").Mount();
+        Cluster.Work(drive, "echo before > file && sync file");
         Assert.Empty(Ask().Charges);
-        _cluster.Bfs("fault", "lie", "2").Succeeded();
+        Bfs("fault", "lie", "2");
 
-        _cluster.Work(drive, "echo after > file && sync file && grep -q after file");
-        // Only the pauses count, since a busy machine stretches the queries. health-trial.sh goes by the clock.
+        Cluster.Work(drive, "echo after > file && sync file && grep -q after file");
+        // Only the pauses count, since a busy machine stretches the queries.
         for (int millis = 0; Ask().Charges.Count(charge => charge.IsConfirmed) != 2; millis += 200)
         {
             Assert.True(millis < 10_000, "the liar was not named");
@@ -34,23 +29,23 @@ public sealed class LyingReplicaTests : IDisposable
         }
         Assert.Equal([2], Ask().Faulty);
 
-        CommandResult check = _cluster.Bfs("status", "--check");
+        CommandResult check = Cluster.Bfs("status", "--check");
         Assert.Equal(1, check.ExitCode);
         Assert.Matches(@"replica 2 gave \d+ wrong answers? since .*\(confirmed", check.Output);
-        JsonElement json = _cluster.Status().GetProperty("misbehavior")[0];
+        JsonElement json = Cluster.Status().GetProperty("misbehavior")[0];
         Assert.Equal(drive, json.GetProperty("witnesses")[0].GetProperty("mountPoint").GetString());
 
         // Without the mount, its report is left, as an operator on another machine sees it.
         ClusterFixture.WaitFor(() => Enumerable.Range(0, 4).All(replica =>
-            new AccusationFile(_cluster.Files.Replica(new ReplicaId(replica)), 4).Load(MisbehaviorProtocol.WallNanos)
+            new AccusationFile(Cluster.Files.Replica(new ReplicaId(replica)), 4).Load(MisbehaviorProtocol.WallNanos)
                 .Count == (replica == 2 ? 1 : 2)));
-        _cluster.UnmountAll();
-        _cluster.Bfs("cluster", "stop").Succeeded();
-        _cluster.Bfs("cluster", "start").Succeeded();
+        Bfs("unmount", drive);
+        Bfs("cluster", "stop");
+        Bfs("cluster", "start");
         Assert.Equal([(2, Offense.WrongAnswer, false), (2, Offense.ConflictingVote, false)],
             Ask().Charges.Select(charge => (charge.Accused, charge.Offense, charge.IsConfirmed)));
     }
 
-    private MisbehaviorReport Ask() => MisbehaviorReport.AskAsync(_cluster.Files,
-        ClusterFile.Read(_cluster.Files.ClusterFile), TimeSpan.FromSeconds(2)).GetAwaiter().GetResult();
+    private MisbehaviorReport Ask() => MisbehaviorReport.AskAsync(Cluster.Files,
+        Cluster.Config, TimeSpan.FromSeconds(2)).GetAwaiter().GetResult();
 }

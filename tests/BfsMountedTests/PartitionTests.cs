@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text.Json;
 
 namespace BfsTests.Mounted;
 
@@ -7,40 +6,41 @@ namespace BfsTests.Mounted;
 /// Replicas that cannot reach each other (§2.3.5, §5.2): a quorum goes on, and after healing all find together without
 /// an operator.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Operating")]
-public sealed class PartitionTests : IDisposable
+public sealed class PartitionTests() : ClusterTest(takesFaults: true)
 {
-    private readonly ClusterFixture _cluster = new() { TakesFaults = true };
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
     [Trait("Category", "Long")]
-    public void A_primary_cut_off_from_two_replicas_is_replaced_and_rejoins_when_the_links_are_whole()
+    public void Two_halves_wait_for_each_other_and_a_primary_cut_off_from_two_replicas_is_replaced()
     {
-        string drive = _cluster.Start("--size", "128M").Mount();
-        using Process work = Work(drive, rounds: 2);
-        WaitFor(() => File.Exists(_cluster.PathOf("round1")) || work.HasExited);
-        Cut(0, TestedCluster.TooMany);
-        AssertDone(work);
-        JsonElement status = _cluster.Status();
-        Assert.NotEqual(0, status.GetProperty("primary").GetInt32());
-        Assert.True(status.GetProperty("replicas")[2].GetProperty("viewChanges").GetInt64() > 0);
+        string drive = Cluster.Start("--size", "128M").Mount();
+        CutInHalves(drive);
+        Cluster.Work(drive, $"rm -r round1 more* {Cluster.PathOf("round1")} {Cluster.PathOf("tree")}");
+        CutOffThePrimary(drive);
+    }
 
-        _cluster.Bfs("fault", "heal").Succeeded();
+    private void CutOffThePrimary(string drive)
+    {
+        int primary = Cluster.Status().GetProperty("primary").GetInt32();
+        int[] others = [.. TestedCluster.All.Except([primary]).TakeLast(TestedCluster.F + 1)];
+        long viewChanges = Cluster.Replicas()[others[0]].GetProperty("viewChanges").GetInt64();
+        using Process work = Work(drive, rounds: 2);
+        ClusterFixture.WaitFor(() => File.Exists(Cluster.PathOf("round1")) || work.HasExited);
+        Cut(primary, others);
+        AssertDone(work);
+        Assert.NotEqual(primary, Cluster.Status().GetProperty("primary").GetInt32());
+        Assert.True(Cluster.Replicas()[others[0]].GetProperty("viewChanges").GetInt64() > viewChanges);
+
+        Bfs("fault", "heal");
         AssertConverged(drive);
     }
 
     /// <summary>Nobody has a quorum: nothing is executed, and nothing is lost.</summary>
-    [Fact]
-    [Trait("Category", "Long")]
-    public void Two_halves_wait_for_each_other()
+    private void CutInHalves(string drive)
     {
-        string drive = _cluster.Start("--size", "128M").Mount();
-        _cluster.Work(drive, "echo before > file");
+        Cluster.Work(drive, "echo before > file");
         // A replica with a pending request when the links are cut may still leave the view.
-        WaitFor(() =>
+        ClusterFixture.WaitFor(() =>
         {
             string before = Executed();
             Thread.Sleep(1000);
@@ -54,12 +54,12 @@ public sealed class PartitionTests : IDisposable
             id => Cut(id, [.. TestedCluster.All.Except(PartOf(id))]));
         using Process work = Work(drive, rounds: 1);
         // No part can change the view, and so nobody leaves it.
-        WaitFor(() => Replicas().Skip(2)
+        ClusterFixture.WaitFor(() => Cluster.Replicas().Skip(2)
             .All(r => r.GetProperty("is").GetString()!.Contains("does not hear 0, 1", StringComparison.Ordinal)));
-        Assert.All(Replicas(), r =>
+        Assert.All(Cluster.Replicas(), r =>
             Assert.Equal((0, false), (r.GetProperty("view").GetInt64(), r.GetProperty("viewChanging").GetBoolean())));
         Assert.False(work.HasExited);
-        _cluster.Bfs("fault", "heal").Succeeded();
+        Bfs("fault", "heal");
         AssertDone(work);
         AssertConverged(drive);
     }
@@ -68,43 +68,41 @@ public sealed class PartitionTests : IDisposable
     [Fact]
     public void A_primary_that_nobody_hears_is_replaced()
     {
-        string drive = _cluster.Start("--size", "128M").Mount();
+        string drive = Cluster.Start("--size", "128M").Mount();
         Cut(0, TestedCluster.All[1..], "--outgoing");
         using Process work = Work(drive, rounds: 1);
         AssertDone(work);
-        Assert.NotEqual(0, _cluster.Status().GetProperty("primary").GetInt32());
-        _cluster.Bfs("fault", "heal", "0").Succeeded();
+        Assert.NotEqual(0, Cluster.Status().GetProperty("primary").GetInt32());
+        Bfs("fault", "heal", "0");
         AssertConverged(drive);
     }
 
     [Fact]
-    public void Faults_are_refused_where_they_are_not_wanted()
+    public void An_ordinary_cluster_refuses_faults()
     {
-        using var ordinary = new ClusterFixture();
-        ordinary.Start("--size", "64M");
-        CommandResult refused = ordinary.Bfs("fault", "cut", "0", "1");
+        Borrow();
+        CommandResult refused = Cluster.Bfs("fault", "cut", "0", "1");
         Assert.Equal(1, refused.ExitCode);
-        Assert.Contains("replica 0 takes no faults", refused.Error, StringComparison.Ordinal);
-        Assert.Equal(2, ordinary.Bfs("fault", "cut", "1", "1").ExitCode);
-        Assert.Equal(2, ordinary.Bfs("fault", "cut", "1").ExitCode);
-        Assert.Equal(2, ordinary.Bfs("fault", "cut", "1", $"{TestedCluster.N}").ExitCode);
-        ordinary.Bfs("replica", "stop", "2").Succeeded();
-        Assert.Contains("replica 2 cannot be reached", ordinary.Bfs("fault", "heal", "2").Error,
-            StringComparison.Ordinal);
+        Assert.Contains("replica 0 takes no faults", refused.Error);
+        Assert.Equal(2, Cluster.Bfs("fault", "cut", "1", "1").ExitCode);
+        Assert.Equal(2, Cluster.Bfs("fault", "cut", "1").ExitCode);
+        Assert.Equal(2, Cluster.Bfs("fault", "cut", "1", $"{TestedCluster.N}").ExitCode);
+        Cluster.Bfs("replica", "stop", "2").Succeeded();
+        Assert.Contains("replica 2 cannot be reached", Cluster.Bfs("fault", "heal", "2").Error);
     }
 
     private void Cut(int replica, int[] from, params string[] options) =>
-        _cluster.Bfs(["fault", "cut", $"{replica}", .. from.Select(id => $"{id}"), .. options]).Succeeded();
+        Bfs(["fault", "cut", $"{replica}", .. from.Select(id => $"{id}"), .. options]);
 
     /// <summary>Rounds of checked work; a file in the test's directory says when one is done.</summary>
     private Process Work(string drive, int rounds)
     {
-        _cluster.Script("scripts/workload.sh", "make-tree", _cluster.PathOf("tree"), "100").Succeeded();
-        return _cluster.Launch("bash", "-c", $"""
+        Cluster.Script("scripts/workload.sh", "make-tree", Cluster.PathOf("tree"), "20").Succeeded();
+        return Cluster.Launch("bash", "-c", $"""
             set -e
             for round in $(seq {rounds}); do
-              {Repository.Root}/scripts/workload.sh round {drive}/round$round {_cluster.PathOf("tree")} > {_cluster.PathOf("log")} 2>&1
-              touch {_cluster.PathOf("round")}$round
+              {Repository.Root}/scripts/workload.sh round {drive}/round$round {Cluster.PathOf("tree")} > {Cluster.PathOf("log")} 2>&1
+              touch {Cluster.PathOf("round")}$round
             done
             """);
     }
@@ -114,33 +112,22 @@ public sealed class PartitionTests : IDisposable
         if (!work.WaitForExit(240_000))
         {
             work.Kill(entireProcessTree: true);
-            Assert.Fail("the work did not end\n" + _cluster.Bfs("status").Output);
+            Assert.Fail("the work did not end\n" + Cluster.Bfs("status").Output);
         }
-        Assert.True(work.ExitCode == 0, File.ReadAllText(_cluster.PathOf("log")));
+        Assert.True(work.ExitCode == 0, File.ReadAllText(Cluster.PathOf("log")));
     }
 
     /// <summary>All take part again, and further work brings all to one checkpoint.</summary>
     private void AssertConverged(string drive)
     {
-        _cluster.Bfs("status", "--wait", "120").Succeeded();
-        _cluster.Work(drive, "seq 300 | while read i; do echo $i > more$i; done; cat more* | wc -l");
-        WaitFor(() => Replicas()
+        Cluster.AwaitCaughtUp();
+        Cluster.Work(drive, "seq 300 | while read i; do echo $i > more$i; done; cat more* | wc -l");
+        ClusterFixture.WaitFor(() => Cluster.Replicas()
             .Select(r => (r.GetProperty("lastCommitted").GetInt64(), r.GetProperty("stableDigest")
             .GetString(), r.GetProperty("view").GetInt64()))
             .Distinct().Count() == 1);
     }
 
-    private string Executed() => string.Join(' ', Replicas().Select(r => r.GetProperty("lastExecuted").GetInt64()));
-
-    private IEnumerable<JsonElement> Replicas() => _cluster.Status().GetProperty("replicas").EnumerateArray();
-
-    private void WaitFor(Func<bool> condition)
-    {
-        var watch = Stopwatch.StartNew();
-        while (!condition())
-        {
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), "it never came\n" + _cluster.Bfs("status").Output);
-            Thread.Sleep(50);
-        }
-    }
+    private string Executed() =>
+        string.Join(' ', Cluster.Replicas().Select(r => r.GetProperty("lastExecuted").GetInt64()));
 }

@@ -7,11 +7,9 @@ namespace BfsTests.Mounted;
 /// The power fails at all replicas while programs write: what fsync returned for is there afterwards
 /// (docs/internals/durability.md, "What is on the disks").
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Recovering")]
-public sealed class PowerLossTests : IDisposable
+public sealed class PowerLossTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
     private readonly List<IDisposable> _disks = [];
     private List<int> _processes = [];
 
@@ -19,23 +17,23 @@ public sealed class PowerLossTests : IDisposable
     private static int Failures =>
         int.TryParse(Environment.GetEnvironmentVariable("BFS_TEST_POWER_FAILURES"), out int failures) ? failures : 3;
 
-    public void Dispose()
+    private protected override void CleanUp()
     {
         _processes.ForEach(ClusterFixture.Kill);
         _disks.ForEach(disks => disks.Dispose());
-        _cluster.Dispose();
     }
 
     [LoopDisksFact]
-    public void What_was_synced_outlasts_any_number_of_power_failures()
+    [Trait("Category", "Long")]
+    public void Synced_and_unmounted_writes_outlast_any_number_of_power_failures()
     {
         LoopDisks disks = StartOnDisks();
-        string drive = _cluster.Mount();
-        string synced = _cluster.PathOf("synced");
+        string drive = Cluster.Mount();
+        string synced = Cluster.PathOf("synced");
         for (int round = 0; round < Failures; round++)
         {
             // Two programs that sync what they write, and one that does not.
-            Process[] writers = [.. Enumerable.Range(0, 3).Select(i => _cluster.Launch("bash", "-c", $$"""
+            Process[] writers = [.. Enumerable.Range(0, 3).Select(i => Cluster.Launch("bash", "-c", $$"""
                 cd '{{drive}}'
                 while n=$((n + 1)) f=f-{{round}}-{{i}}-$n && echo $f $RANDOM > $f && cp $f copy-{{i}}; do
                   [ {{i}} = 2 ] || { sync $f && md5sum $f >> '{{synced}}'; }
@@ -43,7 +41,7 @@ public sealed class PowerLossTests : IDisposable
                 """))];
             Thread.Sleep(1500 + (500 * (round % 5)));
             // Their locks are on the disks.
-            _processes = _cluster.Processes();
+            _processes = Cluster.Processes();
             disks.LosePower();
             foreach (Process writer in writers)
             {
@@ -51,54 +49,51 @@ public sealed class PowerLossTests : IDisposable
                 writer.Dispose();
             }
             _processes.ForEach(ClusterFixture.Kill);
-            _cluster.Bfs("unmount", "--lazy", drive);
+            Cluster.Bfs("unmount", "--lazy", drive);
             disks.Restart();
             DamageLog(DiskOf(round % TestedCluster.N), round);
             StartAfterFailure(drive);
             // The last line may be half a one.
-            _cluster.Work(drive, $$"""
+            Cluster.Work(drive, $$"""
                 test -s '{{synced}}'
                 grep -E '^[0-9a-f]{32}  f-[0-9-]+$' '{{synced}}' | md5sum --quiet -c -
                 """);
             // Only one may be faulty at a time.
-            _cluster.Bfs("status", "--wait", "120").Succeeded();
+            Cluster.AwaitCaughtUp();
         }
+        FailAfterUnmounting(disks, drive);
     }
 
-    [LoopDisksFact]
-    public void What_was_written_before_unmounting_outlasts_a_power_failure()
+    private void FailAfterUnmounting(LoopDisks disks, string drive)
     {
-        LoopDisks disks = StartOnDisks();
-        string drive = _cluster.Mount();
-        _processes = _cluster.Processes();
+        _processes = Cluster.Processes();
         // A log is synced now and then by itself: not within seconds after this.
-        _cluster.Work(drive, "echo first > file; sleep 1.2; echo last > file");
-        _cluster.Bfs("unmount", drive).Succeeded();
+        Cluster.Work(drive, "echo first > file; sleep 1.2; echo last > file");
+        Bfs("unmount", drive);
         disks.LosePower();
         _processes.ForEach(ClusterFixture.Kill);
         disks.Restart();
         StartAfterFailure(drive);
-        Assert.Equal("last\n", _cluster.Work(drive, "cat file"));
+        Assert.Equal("last\n", Cluster.Work(drive, "cat file"));
     }
 
-    private string DiskOf(int replica) => _cluster.Files.Replica(new ReplicaId(replica));
+    private string DiskOf(int replica) => Cluster.Files.Replica(new ReplicaId(replica));
 
     private LoopDisks StartOnDisks()
     {
-        _cluster.Init("--size", "256M");
-        _cluster.SetWatchdog(0);
-        var disks = new LoopDisks(_cluster.PathOf("images"), [.. TestedCluster.All.Select(DiskOf)], 600);
+        Cluster.Init("--size", "256M");
+        var disks = new LoopDisks(Cluster.PathOf("images"), [.. TestedCluster.All.Select(DiskOf)], 600);
         _disks.Add(disks);
-        _cluster.Bfs("cluster", "start").Succeeded();
+        Bfs("cluster", "start");
         return disks;
     }
 
     private void StartAfterFailure(string drive)
     {
-        PowerFailureTests.ForgetBoot(_cluster, TestedCluster.All);
-        _cluster.Bfs("cluster", "start").Succeeded();
-        _processes = _cluster.Processes();
-        _cluster.Bfs("mount", drive).Succeeded();
+        ForgetBoot(TestedCluster.All);
+        Bfs("cluster", "start");
+        _processes = Cluster.Processes();
+        Bfs("mount", drive);
     }
 
     /// <summary>By turns a replica's log stays as it is, is cut off among its records, or has a bit flipped.</summary>

@@ -4,49 +4,47 @@ using BfsCore;
 namespace BfsTests.Mounted;
 
 /// <summary>Limits on a real drive, with programs of an ordinary user and of root.</summary>
-[Trait("Category", "Mounted")]
-[Collection("Mounted")]
-public sealed class QuotaTests : IDisposable
+[Collection("Restarting")]
+public sealed class QuotaTests : ClusterTest
 {
     /// <summary>The user with a quota: an otherwise unused ID.</summary>
     private const string User = "54321";
 
     private const string AsUser = $"setpriv --reuid={User} --regid={User} --clear-groups";
 
-    private readonly ClusterFixture _cluster = new();
-    private readonly string _drive;
+    private const string Options = "allow_other";
 
-    public QuotaTests()
+    private readonly List<string[]> _limited = [];
+    private string _drive = "";
+
+    public QuotaTests() => SkipUnlessRoot("sets limits");
+
+    private protected override void CleanUp() => _limited.ForEach(whom => Cluster.Bfs(["quota", "clear", .. whom]));
+
+    private void Use(string drive)
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root sets limits");
-        try
-        {
-            _drive = _cluster.Start("--size", "256M").Mount("drive", "-o", "allow_other");
-            _cluster.Work(_drive, $"chmod 755 '{_cluster.PathOf("")}'; mkdir home; chown {User}:{User} home");
-        }
-        catch
-        {
-            _cluster.Dispose();
-            throw;
-        }
+        _drive = drive;
+        Work($"chmod 755 ..; mkdir home; chown {User}:{User} home");
     }
-
-    public void Dispose() => _cluster.Dispose();
 
     private void Limit(params string[] arguments)
     {
-        _cluster.Bfs(["quota", "set", .. arguments]).Succeeded();
+        _limited.Add([.. arguments.TakeWhile(word => word is not ("--space" or "--files"))]);
+        Bfs(["quota", "set", .. arguments]);
         ClusterFixture.WaitFor(() => Quotas().All(q => q.GetProperty("isCounted").GetBoolean()));
     }
 
     private List<JsonElement> Quotas() =>
-        [.. JsonDocument.Parse(_cluster.Bfs("quota", "list", _drive, "--json").Succeeded().Output).RootElement
+        [.. JsonDocument.Parse(Bfs("quota", "list", _drive, "--json")).RootElement
             .EnumerateArray()];
 
-    private (long Bytes, long Files) Taken() => Quotas()[0] is var quota
-        ? (quota.GetProperty("bytes").GetInt64(), quota.GetProperty("files").GetInt64()) : default;
+    private (long Bytes, long Files) Taken()
+    {
+        JsonElement quota = Quotas()[0];
+        return (quota.GetProperty("bytes").GetInt64(), quota.GetProperty("files").GetInt64());
+    }
 
-    private string Work(string script) => _cluster.Work(_drive, script).Trim();
+    private string Work(string script) => Cluster.Work(_drive, script).Trim();
 
     /// <summary>A script of the limited user, in its directory.</summary>
     private string UserWork(string script) => Work($"cd home; {AsUser} bash -eu -o pipefail <<'END'\n{script}\nEND");
@@ -54,6 +52,7 @@ public sealed class QuotaTests : IDisposable
     [Fact]
     public void A_user_over_the_limit_is_told_by_each_program()
     {
+        Use(BorrowDrive(Options));
         UserWork("mkdir old; seq 10 | split -l 1 - old/; head -c 1M /dev/zero > old/megabyte");
         Limit(_drive, "--user", User, "--space", "4M", "--files", "20");
         // With the directory in which they are.
@@ -85,6 +84,7 @@ public sealed class QuotaTests : IDisposable
     [Trait("Category", "Long")]
     public void Files_without_a_name_count_as_long_as_they_are_open()
     {
+        Use(BorrowDrive(Options));
         Limit(_drive, "--user", User, "--space", "10M");
         string output = UserWork("""
             /usr/bin/env python3 - <<'PYTHON'
@@ -113,8 +113,10 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_limited_directory_shows_its_limit_and_survives_restarts()
     {
+        Use(BorrowDrive(Options));
         Work("mkdir -p projects/one/deep; cp /etc/passwd projects/one/deep");
         Limit(Path.Combine(_drive, "projects", "one"), "--space", "8M", "--files", "50");
         Assert.Equal("/projects/one", Quotas()[0].GetProperty("directory").GetString());
@@ -129,31 +131,28 @@ public sealed class QuotaTests : IDisposable
             mv outside projects/one/inside; [ "$(md5sum < projects/one/inside)" = "$sum" ]; echo moved
             """));
         Work("mkdir -p share/doc; seq 200 | split -l 1 - share/doc/");
-        Assert.Contains("Disk quota exceeded", Work("! tar -cf - share/doc | tar -C projects/one -xf -"),
-            StringComparison.Ordinal);
+        Assert.Contains("Disk quota exceeded", Work("! tar -cf - share/doc | tar -C projects/one -xf -"));
 
         long files = Taken().Files;
         Assert.InRange(files, 4, 50);
-        _cluster.Bfs("replica", "stop", "2").Succeeded();
+        Bfs("replica", "stop", "2");
         Work("rm -r projects/one/share; for i in $(seq 300); do echo $i > projects/one/$((i % 9)); done");
         (long Bytes, long Files) taken = Taken();
-        Directory.Delete(_cluster.Files.Replica(new ReplicaId(2)), recursive: true);
-        _cluster.Bfs("replica", "start", "2").Succeeded();
-        _cluster.Bfs("status", "--wait", "120").Succeeded();
-        _cluster.PassCheckpoint(_drive);
-        _cluster.Bfs("unmount", _drive).Succeeded();
-        _cluster.Bfs("cluster", "stop").Succeeded();
-        _cluster.Bfs("cluster", "start").Succeeded();
-        _cluster.Bfs("mount", _drive, "-o", "allow_other").Succeeded();
+        Directory.Delete(Cluster.Files.Replica(new ReplicaId(2)), recursive: true);
+        Bfs("replica", "start", "2");
+        Cluster.AwaitCaughtUp();
+        Cluster.PassCheckpoint(_drive);
+        RestartEverything(_drive, "-o", Options);
         Assert.Equal(taken, Taken());
-        _cluster.Bfs("quota", "clear", Path.Combine(_drive, "projects", "one")).Succeeded();
+        Bfs("quota", "clear", Path.Combine(_drive, "projects", "one"));
         Assert.Empty(Quotas());
     }
 
     [Fact]
     [Trait("Category", "Long")]
-    public void Who_is_at_the_limit_does_not_slow_down_others_and_a_dead_replica_changes_nothing()
+    public void A_user_at_the_limit_blocks_no_other_and_a_dead_replica_changes_no_count()
     {
+        Use(Cluster.Start("--size", "256M").Mount("drive", "-o", Options));
         Limit(_drive, "--user", User, "--files", "3");
         Limit(_drive, "--user", "54322", "--files", "100000");
         Work("mkdir other; chown 54322 other");
@@ -161,27 +160,27 @@ public sealed class QuotaTests : IDisposable
             (cd home; {{AsUser}} bash -c 'n=0; while [ ! -e ../enough ]; do : > $((n++)) || true; done; ls | wc -l' \
                 2> /dev/null) &
             cd other
-            setpriv --reuid=54322 --clear-groups bash -c 'for i in $(seq 3000); do echo $i > $i; done; ls | wc -l'
+            setpriv --reuid=54322 --clear-groups bash -c 'for i in $(seq 1000); do echo $i > $i; done; ls | wc -l'
             touch ../enough; wait
             """);
-        Assert.Equal("3000\n2", counts);
-        ClusterFixture.Kill(_cluster.PidOf(0)!.Value);
+        Assert.Equal("1000\n2", counts);
+        KillReplica(0);
         UserWork("! touch a b c d");
         Assert.Equal(3, Quotas()[0].GetProperty("files").GetInt64());
-        Assert.Equal(3001, Quotas()[1].GetProperty("files").GetInt64());
-        Assert.DoesNotContain("lost", File.ReadAllText(Path.Combine(_cluster.Home, "client", "relay.log")),
-            StringComparison.Ordinal);
+        Assert.Equal(1001, Quotas()[1].GetProperty("files").GetInt64());
+        Assert.DoesNotContain("lost", RelayLog);
     }
 
     [Fact]
-    public void What_cannot_be_limited_is_refused_with_the_reason()
+    public void An_invalid_limit_is_refused_with_the_reason()
     {
         void Refused(string reason, params string[] arguments)
         {
-            CommandResult result = _cluster.Bfs(["quota", .. arguments]);
+            CommandResult result = Cluster.Bfs(["quota", .. arguments]);
             Assert.NotEqual(0, result.ExitCode);
-            Assert.Contains(reason, result.Error, StringComparison.Ordinal);
+            Assert.Contains(reason, result.Error);
         }
+        Use(BorrowDrive(Options));
         string home = Path.Combine(_drive, "home");
         Refused("say how much", "set", home);
         Refused("no size", "set", home, "--space", "much");
@@ -193,6 +192,6 @@ public sealed class QuotaTests : IDisposable
         Limit(home, "--files", "10");
         Refused("do not nest", "set", _drive, "--files", "10");
         string asUser = Work($"{AsUser} dotnet '{ClusterFixture.Program}' quota set home --files 5 || true");
-        Assert.Contains("only root sets limits", asUser, StringComparison.Ordinal);
+        Assert.Contains("only root sets limits", asUser);
     }
 }

@@ -5,9 +5,8 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// Users with and without capabilities make the same random calls on a drive and on ext4: each is allowed the same.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed partial class RandomRightsTests : IDisposable
+public sealed partial class RandomRightsTests : ClusterTest
 {
     private const int Calls = 1000;
     private const int WriteOnly = 1, ReadWrite = 2, Create = 0x40, Truncate = 0x200, Append = 0x400;
@@ -20,23 +19,19 @@ public sealed partial class RandomRightsTests : IDisposable
 
     private static readonly int Seeds = TestSize.Of(4, longRun: 16);
 
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [LoopDisksFact]
     [Trait("Category", "Long")]
-    public void Everybody_is_allowed_what_ext4_allows_and_no_more()
+    public void Each_user_is_allowed_exactly_what_ext4_allows()
     {
-        string drive = _cluster.Start("--size", "256M").Mount("drive", "-o", "xattr,allow_other");
-        string local = _cluster.PathOf("local");
-        using var disk = new LoopDisks(_cluster.PathOf("images"), [local], megabytes: 64, "ext4");
-        _cluster.Work(drive, "chmod 755 ..");
+        string drive = BorrowDrive("xattr,allow_other");
+        string local = Cluster.PathOf("local");
+        using var disk = new LoopDisks(Cluster.PathOf("images"), [local], megabytes: 64, "ext4");
+        Cluster.Work(drive, "chmod 755 ..");
         List<string> results = [];
         for (int seed = 0; seed < Seeds; seed++)
         {
             string expected = $"{local}/{seed}", actual = $"{drive}/{seed}";
-            _cluster.Work(drive, $"mkdir -m 777 {expected} {actual}");
+            Cluster.Work(drive, $"mkdir -m 777 {expected} {actual}");
             var random = new Random(seed);
             for (int step = 0; step < Calls; step++)
             {
@@ -48,7 +43,7 @@ public sealed partial class RandomRightsTests : IDisposable
                 Assert.True(result == results[^1], $"{said}: {result}, but on ext4: {results[^1]}");
             }
             const string list = "find . -printf '%p %m %U:%G %n\\n' | sort; find . | sort | xargs getfacl -n";
-            Assert.Equal(_cluster.Work(expected, list), _cluster.Work(actual, list));
+            Assert.Equal(Cluster.Work(expected, list), Cluster.Work(actual, list));
         }
         Assert.All(["done", "Permission denied", "Operation not permitted"],
             kind => Assert.InRange(results.Count(result => result == kind), 25 * Seeds, Seeds * Calls));

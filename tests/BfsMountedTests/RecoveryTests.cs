@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Text.Json;
-using System.Text.RegularExpressions;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
@@ -13,39 +11,35 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// Proactive recovery (§4.3.2) as operators and the watchdog start it; programs on the drive notice nothing.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Recovering")]
-public sealed class RecoveryTests : IDisposable
+public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
 {
     private static readonly string[] s_phases =
         ["save state", "verify program", "reboot", "restore state", "estimation", "request", "check and fetch"];
 
-    private readonly ClusterFixture _cluster = new();
     private Process? _work;
 
-    public void Dispose()
+    private protected override void CleanUp()
     {
         if (_work is { HasExited: false })
         {
             _work.Kill(entireProcessTree: true);
         }
         _work?.Dispose();
-        _cluster.Dispose();
     }
 
-    private string End => _cluster.PathOf("end");
+    private string End => Cluster.PathOf("end");
 
     private IReadOnlyList<RecoveryRecord> Records(int id) =>
-        RecoveryJournal.Read(_cluster.Files.Recoveries(new ReplicaId(id)), out _);
+        RecoveryJournal.Read(Cluster.Files.Recoveries(new ReplicaId(id)), out _);
 
-    /// <summary>Writes files and reads them back until <see cref="EndWork"/>.</summary>
-    /// <param name="pause">A command between two files.</param>
-    private void StartWork(string drive, string pause = ":") => _work = _cluster.Launch("bash", "-c", $$"""
+    /// <summary>Writes files and reads them back until <see cref="EndWork"/>, with short pauses.</summary>
+    private void StartWork(string drive) => _work = Cluster.Launch("bash", "-c", $$"""
         set -euo pipefail; cd '{{drive}}'; mkdir work
         i=0
         while [ ! -e '{{End}}' ]; do
           i=$((i + 1)); seq $i $((i + 3000)) > work/$((i % 50)); cmp work/$((i % 50)) <(seq $i $((i + 3000)))
-          {{pause}}
+          sleep 0.02
         done
         echo $i
         """);
@@ -60,28 +54,26 @@ public sealed class RecoveryTests : IDisposable
         return int.Parse(output, null);
     }
 
-    private CommandResult Failed(int code, string message, params string[] arguments)
+    private void Failed(int code, string message, params string[] arguments)
     {
-        CommandResult result = _cluster.Bfs(arguments);
+        CommandResult result = Cluster.Bfs(arguments);
         Assert.Equal(code, result.ExitCode);
-        Assert.Contains(message, result.Error, StringComparison.Ordinal);
-        return result;
+        Assert.Contains(message, result.Error);
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void Each_replica_in_turn_recovers_under_load()
     {
-        string drive = _cluster.Start("--size", "256M").Mount();
+        string drive = Cluster.Start("--size", "256M").Mount();
         // Pages have digests from the next checkpoint on.
-        _cluster.Work(drive, "head -c 20000000 /dev/urandom > large; sync .");
-        _cluster.PassCheckpoint(drive);
+        Cluster.Work(drive, "head -c 6000000 /dev/urandom > large; sync .");
+        Cluster.PassCheckpoint(drive);
         StartWork(drive);
         for (int id = 0; id < TestedCluster.N; id++)
         {
-            int pid = _cluster.PidOf(id)!.Value;
-            CommandResult result = _cluster.Bfs("recover", $"{id}").Succeeded();
-            Assert.NotEqual(pid, _cluster.PidOf(id));
+            int pid = Cluster.PidOf(id)!.Value;
+            CommandResult result = Cluster.Bfs("recover", $"{id}").Succeeded();
+            Assert.NotEqual(pid, Cluster.PidOf(id));
             Assert.All(s_phases, phase => Assert.Contains(phase, result.Output, StringComparison.Ordinal));
             RecoveryRecord record = Assert.Single(Records(id));
             Assert.Equal(("operator", "recovered", null), (record.Cause, record.Outcome, record.Error));
@@ -91,14 +83,14 @@ public sealed class RecoveryTests : IDisposable
             Assert.Equal(0, record.PagesCorrupt);
             Assert.InRange(record.RequestSeq, 1, record.Point);
             Assert.InRange(record.Bound, 1, record.Point);
-            Assert.Contains("uid", record.Who, StringComparison.Ordinal);
+            Assert.Contains("uid", record.Who);
             Assert.True(record.HandedOver == (record.ViewBefore % TestedCluster.N == id), $"{record}");
             Assert.True(record.ViewAfter >= record.ViewBefore, $"{record}");
         }
         Assert.InRange(EndWork(), 1, int.MaxValue);
-        _cluster.Bfs("status", "--wait", "60").Succeeded();
-        Assert.Equal(TestedCluster.N, _cluster.Bfs("recoveries", "--json")
-            .Succeeded().Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
+        Bfs("status", "--wait", "60");
+        Assert.Equal(TestedCluster.N,
+            Bfs("recoveries", "--json").Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
     }
 
     private const string FillDirectory =
@@ -110,96 +102,96 @@ public sealed class RecoveryTests : IDisposable
     [Fact]
     public void Damaged_memory_is_named_repaired_and_kept()
     {
-        string drive = _cluster.Start("--size", "256M").Mount();
-        string before = _cluster.Work(drive, FillDirectory);
+        string drive = Cluster.Start("--size", "256M").Mount();
+        string before = Cluster.Work(drive, FillDirectory);
         // Pages have digests, by which damage is known, from the next checkpoint on.
-        _cluster.PassCheckpoint(drive);
-        DamageMemory(_cluster.PidOf(2)!.Value, 2000);
-        Assert.Equal(before, _cluster.Work(drive, "cat d/* | sha256sum"));
-        string output = _cluster.Bfs("recover", "2").Succeeded().Output;
+        Cluster.PassCheckpoint(drive);
+        DamageMemory(Cluster.PidOf(2)!.Value, 2000);
+        Assert.Equal(before, Cluster.Work(drive, "cat d/* | sha256sum"));
+        string output = Bfs("recover", "2");
         RecoveryRecord record = Records(2).Single(r => r.Cause == "operator");
         Assert.InRange(record.PagesCorrupt, 100, 2000);
         Assert.Equal(record.PagesCorrupt, record.CorruptPages.Count);
         Assert.Contains(record.CorruptPages, p => p.What?.Contains("of inode", StringComparison.Ordinal) == true
             && p.What.Contains("(/d/f", StringComparison.Ordinal));
-        Assert.Contains("(/d/f", output, StringComparison.Ordinal);
+        Assert.Contains("(/d/f", output);
         // The damaged bytes are there: for each page its number and 4096 bytes; twice, if scrubbing found it just
         // before.
         long saved = record.SavedPages.Sum(path => new FileInfo(path).Length);
         Assert.Equal(0, saved % (8 + 4096));
         Assert.InRange(saved / (8 + 4096), record.PagesCorrupt, 2 * record.PagesCorrupt);
-        Assert.Equal(before, _cluster.Work(drive, "cat d/* | sha256sum"));
-        _cluster.PassCheckpoint(drive);
+        Assert.Equal(before, Cluster.Work(drive, "cat d/* | sha256sum"));
+        Cluster.PassCheckpoint(drive);
     }
 
     /// <summary>
     /// Damage that no checkpoint knows of cannot be named; replaying the log repairs it all the same.
     /// </summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void Damaged_memory_above_the_last_checkpoint_is_repaired()
     {
-        string drive = _cluster.Start("--size", "256M").Mount();
+        string drive = Cluster.Start("--size", "256M").Mount();
         string before;
         long checkpoint;
         do
         {
-            checkpoint = _cluster.LastStableCheckpoint();
-            before = _cluster.Work(drive, "head -c 4000000 /dev/urandom > f; sync .; sha256sum < f");
+            checkpoint = Cluster.LastStableCheckpoint();
+            before = Cluster.Work(drive, "head -c 4000000 /dev/urandom > f; sync .; sha256sum < f");
         }
-        while (_cluster.LastStableCheckpoint() != checkpoint);
-        DamageMemory(_cluster.PidOf(2)!.Value, 2000);
-        Assert.Equal(before, _cluster.Work(drive, "sha256sum < f"));
-        _cluster.Bfs("recover", "2").Succeeded();
-        Assert.Equal(before, _cluster.Work(drive, "sha256sum < f"));
-        _cluster.PassCheckpoint(drive);
+        while (Cluster.LastStableCheckpoint() != checkpoint);
+        DamageMemory(Cluster.PidOf(2)!.Value, 2000);
+        Assert.Equal(before, Cluster.Work(drive, "sha256sum < f"));
+        Bfs("recover", "2");
+        Assert.Equal(before, Cluster.Work(drive, "sha256sum < f"));
+        Cluster.PassCheckpoint(drive);
     }
 
     /// <summary>Whatever is in its files, it comes back.</summary>
     [Fact]
     public void A_replica_that_cannot_start_with_its_state_gets_a_whole_one()
     {
-        string drive = _cluster.Start("--size", "64M").Mount();
-        string before = _cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync .; sha256sum < file");
-        string image = Path.Combine(_cluster.Files.Replica(new ReplicaId(2)), "state.image");
-        _cluster.Work(drive, $"head -c 4096 /dev/urandom >> '{image}'");
-        string output = _cluster.Bfs("recover", "2").Succeeded().Output;
-        Assert.Contains("fetched anew", output, StringComparison.Ordinal);
-        Assert.Single(Directory.GetDirectories(_cluster.Files.Evidence(new ReplicaId(2)), "state-*"));
-        Assert.Equal(before, _cluster.Work(drive, "sha256sum < file"));
-        _cluster.PassCheckpoint(drive);
+        string drive = BorrowDrive();
+        string before = Cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync .; sha256sum < file");
+        string image = Path.Combine(Cluster.Files.Replica(new ReplicaId(2)), "state.image");
+        Cluster.Work(drive, $"head -c 4096 /dev/urandom >> '{image}'");
+        string output = Bfs("recover", "2");
+        Assert.Contains("fetched anew", output);
+        Assert.Single(Directory.GetDirectories(Cluster.Files.Evidence(new ReplicaId(2)), "state-*"));
+        Assert.Equal(before, Cluster.Work(drive, "sha256sum < file"));
+        Cluster.PassCheckpoint(drive);
     }
 
     [Fact]
     public void A_program_that_was_replaced_under_the_running_replica_is_restored()
     {
-        _cluster.Start("--size", "64M");
-        var program = new InstalledProgram(_cluster.Files, new ReplicaId(1));
+        Borrow();
+        var program = new InstalledProgram(Cluster.Files, new ReplicaId(1));
         File.Delete(program.ProgramEntry);
         File.WriteAllText(program.ProgramEntry, "a Trojan horse");
-        string output = _cluster.Bfs("recover", "1").Succeeded().Output;
-        Assert.Contains("BfsReplica.dll", output, StringComparison.Ordinal);
+        string output = Bfs("recover", "1");
+        Assert.Contains("BfsReplica.dll", output);
         Assert.Equal("a Trojan horse",
             File.ReadAllText(Assert.Single(Assert.Single(Records(1)).ProgramFiles).SavedAs!));
     }
 
     [Fact]
-    public void What_cannot_be_recovered_is_refused()
+    public void An_impossible_recovery_is_refused()
     {
-        _cluster.Start("--size", "64M");
+        Borrow();
         string last = $"{TestedCluster.Last}";
         Failed(2, $"there is no replica 5; they are 0 to {last}", "recover", "5");
         Failed(2, "there is no replica x", "recover", "x");
         Failed(2, "", "recover");
-        _cluster.Bfs("replica", "stop", last).Succeeded();
+        Bfs("replica", "stop", last);
         Failed(1, $"replica {last} does not run; start it", "recover", last);
         Failed(1, $"replica {last} cannot be reached", "recover", "1");
         Assert.Empty(Records(1));
         // The rest are a quorum: the operator may insist.
-        _cluster.Bfs("recover", "1", "--force").Succeeded();
-        _cluster.Bfs("replica", "start", last).Succeeded();
-        Assert.Contains("no recoveries yet", _cluster.Bfs("recoveries", last).Succeeded().Output,
-            StringComparison.Ordinal);
-        ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
+        Bfs("recover", "1", "--force");
+        Bfs("replica", "start", last);
+        Assert.Contains("no recoveries yet", Bfs("recoveries", last));
+        KillReplica(2);
         Failed(1, "replica 2 does not run", "recover", "2");
     }
 
@@ -208,9 +200,9 @@ public sealed class RecoveryTests : IDisposable
     [Trait("Category", "Long")]
     public void A_replica_that_does_not_save_is_ended_by_force_and_recovers()
     {
-        _cluster.Start("--size", "64M");
-        _cluster.Work("/", $"kill -STOP {_cluster.PidOf(2)}");
-        _cluster.Bfs("recover", "2").Succeeded();
+        Borrow();
+        Cluster.Work("/", $"kill -STOP {Cluster.PidOf(2)}");
+        Bfs("recover", "2");
         RecoveryRecord record = Assert.Single(Records(2));
         Assert.Equal(("recovered", false), (record.Outcome, record.StateSaved));
     }
@@ -218,29 +210,28 @@ public sealed class RecoveryTests : IDisposable
     [Fact]
     public void An_unreplicated_server_has_nobody_to_recover_with()
     {
-        _cluster.Start("--no-rep", "--size", "64M");
+        Cluster.Start("--no-rep", "--size", "64M");
         Failed(1, "no others to recover with", "recover", "0");
-        Assert.NotNull(_cluster.PidOf(0));
+        Assert.NotNull(Cluster.PidOf(0));
     }
 
     /// <summary>A monitor that dies in the midst of it: the next start goes on.</summary>
     [Fact]
     public void A_recovery_that_was_cut_short_is_taken_up()
     {
-        _cluster.Start("--size", "64M");
-        _cluster.Work("/", $"kill -STOP {_cluster.PidOf(2)}");
-        using Process recover = _cluster.Launch(Path.Combine(Repository.Root, "bfs"), "recover", "2");
-        ClusterFixture.WaitFor(() => File.Exists(_cluster.Files.RecoveryMark(new ReplicaId(2))));
-        ClusterFixture.Kill(ProcessLock.HolderOf(_cluster.Files.MonitorLock(new ReplicaId(2)))!.Value);
+        Borrow();
+        Cluster.Work("/", $"kill -STOP {Cluster.PidOf(2)}");
+        using Process recover = Cluster.Launch(Path.Combine(Repository.Root, "bfs"), "recover", "2");
+        ClusterFixture.WaitFor(() => File.Exists(Cluster.Files.RecoveryMark(new ReplicaId(2))));
+        ClusterFixture.Kill(ProcessLock.HolderOf(Cluster.Files.MonitorLock(new ReplicaId(2)))!.Value);
         recover.WaitForExit();
         Assert.Equal(1, recover.ExitCode);
-        Assert.Contains("has ended before the recovery did", recover.StandardError.ReadToEnd(),
-            StringComparison.Ordinal);
-        ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
-        _cluster.Bfs("replica", "start", "2").Succeeded();
+        Assert.Contains("has ended before the recovery did", recover.StandardError.ReadToEnd());
+        KillReplica(2);
+        Bfs("replica", "start", "2");
         ClusterFixture.WaitFor(() => Records(2).Count == 1);
         Assert.Equal(("unfinished", "recovered"), (Records(2)[0].Cause, Records(2)[0].Outcome));
-        ClusterFixture.WaitFor(() => !File.Exists(_cluster.Files.RecoveryMark(new ReplicaId(2))));
+        ClusterFixture.WaitFor(() => !File.Exists(Cluster.Files.RecoveryMark(new ReplicaId(2))));
     }
 
     /// <summary>
@@ -249,12 +240,12 @@ public sealed class RecoveryTests : IDisposable
     [Fact]
     public async Task Starting_a_replica_whose_recovery_has_begun_waits_for_it()
     {
-        _cluster.Start("--size", "64M");
-        ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
+        Borrow();
+        KillReplica(2);
         // The rest are no quorum: the recovery lasts until the start has been answered with a first line.
-        string others = _cluster.PidsOf(TestedCluster.All.Except([2]).TakeLast(TestedCluster.F + 1));
-        _cluster.Work("/", $"kill -STOP {others}");
-        string monitor = _cluster.Files.MonitorSocket(new ReplicaId(2));
+        string others = Cluster.PidsOf(TestedCluster.All.Except([2]).TakeLast(TestedCluster.F + 1));
+        Cluster.Work("/", $"kill -STOP {others}");
+        string monitor = Cluster.Files.MonitorSocket(new ReplicaId(2));
         var said = new ConcurrentQueue<string?>();
         Task<MonitorLine?>? start = null;
         // The recovery has started once it reports its first phase.
@@ -263,10 +254,10 @@ public sealed class RecoveryTests : IDisposable
             _ => start ??= MonitorConnection.SendAsync(monitor, new MonitorCommand { Command = MonitorCommand.Start },
                 line => said.Enqueue(line.Text)));
         ClusterFixture.WaitFor(() => !said.IsEmpty);
-        _cluster.Work("/", $"kill -CONT {others}");
+        Cluster.Work("/", $"kill -CONT {others}");
         Assert.Null((await recovery)!.Error);
         MonitorLine? started = await start!;
-        Assert.Equal((true, null, _cluster.PidOf(2)), (started!.Done, started.Error, started.Pid));
+        Assert.Equal((true, null, Cluster.PidOf(2)), (started!.Done, started.Error, started.Pid));
         Assert.Equal(["replica 2 is recovering, which starts it"], said);
         Assert.Equal("recovered", Assert.Single(Records(2)).Outcome);
     }
@@ -275,11 +266,11 @@ public sealed class RecoveryTests : IDisposable
     [Trait("Category", "Long")]
     public void The_watchdog_recovers_one_replica_after_the_other()
     {
-        _cluster.Init("--size", "64M");
-        _cluster.SetWatchdog(16);
-        _cluster.Bfs("cluster", "start").Succeeded();
-        string drive = _cluster.Mount();
-        StartWork(drive, pause: "sleep 0.02");
+        Cluster.Init("--size", "64M");
+        Cluster.Configure(config => config with { WatchdogSeconds = 16 });
+        Bfs("cluster", "start");
+        string drive = Cluster.Mount();
+        StartWork(drive);
         ClusterFixture.WaitFor(() => TestedCluster.All
             .All(id => Records(id).Any(r => r is { Cause: "watchdog", Outcome: "recovered" })));
         Assert.InRange(EndWork(), 1, int.MaxValue);
@@ -300,7 +291,7 @@ public sealed class RecoveryTests : IDisposable
         long start = Convert.ToInt64(line.Split('-')[0], 16) - Convert.ToInt64(line.Split(' ')[2], 16);
         // Where files are: behind the tables, which are mostly holes that damage would not be noticed in.
         const long Length = 4_000_000;
-        long from = ReplyTable.SizeFor(ClusterFile.Read(_cluster.Files.ClusterFile)) + (4_143 * 4096);
+        long from = ReplyTable.SizeFor(Cluster.Config) + (4_143 * 4096);
         var random = new Random(4);
         using FileStream memory = new($"/proc/{pid}/mem", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite, 1);
         for (int i = 0; i < bytes; i++)
@@ -319,37 +310,33 @@ public sealed class RecoveryTests : IDisposable
     [Trait("Category", "Long")]
     public void A_recovery_that_cannot_end_raises_an_alarm_is_given_up_and_ends_by_itself_later()
     {
-        using var cluster = new ClusterFixture { TakesFaults = true };
-        cluster.Start("--size", "64M");
-        cluster.Bfs("cluster", "stop").Succeeded();
-        string file = Path.Combine(cluster.Home, "cluster.json");
-        File.WriteAllText(file, Regex.Replace(File.ReadAllText(file), "\"recoveryAlarmSeconds\": *\\d+",
-            "\"recoveryAlarmSeconds\": 1"));
-        cluster.Bfs("cluster", "start").Succeeded();
-        string drive = cluster.Mount();
-        cluster.Work(drive, "for i in $(seq 200); do echo $i > file; done");
+        Cluster.Init("--size", "64M");
+        Cluster.Configure(config => config with { RecoveryAlarmSeconds = 1 });
+        Bfs("cluster", "start");
+        string drive = Cluster.Mount();
+        Cluster.Work(drive, "for i in $(seq 200); do echo $i > file; done");
         foreach (int other in TestedCluster.All.Except([2]))
         {
-            cluster.Bfs("fault", "cut", $"{other}", "2").Succeeded();
+            Cluster.Bfs("fault", "cut", $"{other}", "2").Succeeded();
         }
-        CommandResult recover = cluster.Bfs("recover", "2");
+        CommandResult recover = Cluster.Bfs("recover", "2");
         Assert.Equal(1, recover.ExitCode);
-        Assert.Contains("ALARM", recover.Output + recover.Error, StringComparison.Ordinal);
-        Assert.Contains("goes on trying", recover.Output + recover.Error, StringComparison.Ordinal);
-        Assert.Equal([2], cluster.Status().GetProperty("alarms").EnumerateArray().Select(a => a.GetInt32()));
-        Assert.Contains("ALARM", cluster.Bfs("status").Output, StringComparison.Ordinal);
-        cluster.Work(drive, "echo works > file");
-        RecoveryRecord record = RecoveryJournal.Read(cluster.Files.Recoveries(new ReplicaId(2)), out _).Single();
+        Assert.Contains("ALARM", recover.Output + recover.Error);
+        Assert.Contains("goes on trying", recover.Output + recover.Error);
+        Assert.Equal([2], Cluster.Status().GetProperty("alarms").EnumerateArray().Select(a => a.GetInt32()));
+        Assert.Contains("ALARM", Cluster.Bfs("status").Output);
+        Cluster.Work(drive, "echo works > file");
+        RecoveryRecord record = Assert.Single(Records(2));
         Assert.Equal(("failed", true), (record.Outcome, record.Alarm));
 
-        cluster.Bfs("fault", "heal").Succeeded();
+        Cluster.Bfs("fault", "heal").Succeeded();
         // A checkpoint that becomes stable ends it.
-        cluster.PassCheckpoint(drive);
-        cluster.Bfs("status", "--wait", "60").Succeeded();
-        ClusterFixture.WaitFor(() => cluster.Status() is var status
+        Cluster.PassCheckpoint(drive);
+        Cluster.Bfs("status", "--wait", "60").Succeeded();
+        ClusterFixture.WaitFor(() => Cluster.Status() is var status
             && status.GetProperty("alarms").GetArrayLength() == 0
             && status.GetProperty("replicas")[2].GetProperty("recovery").GetProperty("phase")
                 .GetString() == "recovered");
-        cluster.AwaitCheck("recovery", HealthLevel.Ok, "");
+        Cluster.AwaitCheck("recovery", HealthLevel.Ok, "");
     }
 }

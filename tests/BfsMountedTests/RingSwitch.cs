@@ -36,6 +36,3 @@ public sealed class RingSwitch : IDisposable
         }
     }
 }
-
-[CollectionDefinition("Rings", DisableParallelization = true)]
-public sealed class WithRings : ICollectionFixture<RingSwitch>;

@@ -1,41 +1,27 @@
 using BfsClient.Commands.Machine;
-using BfsClient.Commands.Mounts;
 using BfsClient.Mount.Fuse;
-using BfsCore;
-using BfsCore.Hosting;
 
 namespace BfsTests.Mounted;
 
 /// <summary>Drives whose calls come over io_uring, through a queue for each processor.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Rings")]
-[System.Runtime.Versioning.SupportedOSPlatform("linux")]
-public sealed class RingTests : IDisposable
+public sealed class RingTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster;
-
     public RingTests()
     {
         Assert.SkipUnless(RingSwitch.IsOn, "FUSE over io_uring takes Linux 6.14, and root to switch it on");
         Assert.SkipUnless(File.ReadAllText("/proc/sys/kernel/io_uring_disabled") == "0\n", "io_uring is forbidden");
         Assert.SkipUnless(Processors.AllAreAllowed, "the tests may not run on all processors");
-        _cluster = new ClusterFixture();
     }
 
-    public void Dispose() => _cluster.Dispose();
-
-    private string Log => File.ReadAllText(Path.Combine(_cluster.Files.Clients, MountCommand.LogName));
-
-    private int Relay => ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(Limits.FirstClientId)))!.Value;
-
     [Fact]
-    public void What_programs_do_on_all_processors_is_seen_by_mounts_without_rings()
+    public void Work_on_all_processors_is_seen_by_mounts_without_rings()
     {
         string drive = Mount();
-        string plain = _cluster.Mount("plain", "-o", "nouring"), bound = _cluster.NewMountPoint("bound");
-        _cluster.Work("/", $"taskset -c 0 dotnet {ClusterFixture.Program} mount {bound}");
-        Assert.Equal(Environment.ProcessorCount > 1 ? 1 : 2, Log.Split("calls come over io_uring").Length - 1);
-        string output = _cluster.Work(_cluster.PathOf(""), $$"""
+        string plain = Cluster.Mount("plain", "-o", "nouring"), bound = Cluster.NewMountPoint("bound");
+        Cluster.Work("/", $"taskset -c 0 dotnet {ClusterFixture.Program} mount {bound}");
+        Assert.Equal(Environment.ProcessorCount > 1 ? 1 : 2, RelayLog.Split("calls come over io_uring").Length - 1);
+        string output = Cluster.Work(Cluster.PathOf(""), $$"""
             mkdir tree; head -c 9000001 /dev/urandom > tree/large; ln -s large tree/link
             for i in $(seq 50); do seq $((i * i)) > tree/$i; done
             for i in $(seq 4); do cp -a tree {{drive}}/$i & done; wait
@@ -45,16 +31,16 @@ public sealed class RingTests : IDisposable
             rm -r {{drive}}/[2-5]; ls {{plain}}
             """);
         Assert.Equal("1\n", output);
-        Assert.Matches("""name":"write"[^}]*"totalCalls":[1-9]""", _cluster.Bfs("top", drive, "--json").Output);
-        Assert.Equal("right\n", _cluster.Work("/", CoherenceTests.Python(drive, plain, CoherenceTests.Counters)));
-        _cluster.Bfs("unmount", drive).Succeeded();
+        Assert.Matches("""name":"write"[^}]*"totalCalls":[1-9]""", Cluster.Bfs("top", drive, "--json").Output);
+        Assert.Equal("right\n", Cluster.Work("/", CoherenceTests.Python(drive, plain, CoherenceTests.Counters)));
+        Bfs("unmount", drive);
     }
 
     /// <summary>All arrive while the relay does not run, and last the call that they wait for.</summary>
     [Fact]
     public void More_programs_wait_for_a_lock_than_a_queue_has_entries()
     {
-        string output = _cluster.Work(Mount(), Python("""
+        string output = Cluster.Work(Mount(), Python("""
             os.sched_setaffinity(0, {0})
             holder, *waiters = [open('lock', 'w') for _ in range(41)]
             fcntl.flock(holder, fcntl.LOCK_EX)
@@ -71,7 +57,7 @@ public sealed class RingTests : IDisposable
     [Fact]
     public void A_signal_that_comes_before_the_relay_has_the_request_ends_the_wait_for_a_lock()
     {
-        string output = _cluster.Work(Mount(), Python("""
+        string output = Cluster.Work(Mount(), Python("""
             holder, waiter = open('lock', 'w'), open('lock', 'w')
             fcntl.flock(holder, fcntl.LOCK_EX)
             signal.signal(signal.SIGUSR1, lambda *_: None)
@@ -90,7 +76,7 @@ public sealed class RingTests : IDisposable
     [Trait("Category", "Long")]
     public void A_lock_is_free_on_another_processor_as_soon_as_its_file_is_closed()
     {
-        string output = _cluster.Work(Mount(), Python("""
+        string output = Cluster.Work(Mount(), Python("""
             for turn in range(2000):
                 holder, waiter = open('lock', 'w'), open('lock', 'w')
                 fcntl.flock(holder, fcntl.LOCK_EX)
@@ -115,8 +101,8 @@ public sealed class RingTests : IDisposable
     public void Calls_end_when_the_relay_is_killed_and_the_drive_can_be_mounted_again()
     {
         string drive = Mount();
-        int relay = Relay;
-        string output = _cluster.Work(drive, "echo kept > file; sync file\n" + Python("""
+        int relay = Relay();
+        string output = Cluster.Work(drive, "echo kept > file; sync file\n" + Python("""
             holder, waiter = open('file'), open('file')
             fcntl.flock(holder, fcntl.LOCK_EX)
             libc = ctypes.CDLL(None)
@@ -126,23 +112,23 @@ public sealed class RingTests : IDisposable
             """));
         Assert.Equal("-1\n", output);
         ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
-        _cluster.Bfs("mount", drive).Succeeded();
-        Assert.Equal("kept\n", _cluster.Work(drive, "cat file"));
+        Bfs("mount", drive);
+        Assert.Equal("kept\n", Cluster.Work(drive, "cat file"));
     }
 
     private string Mount()
     {
-        string drive = _cluster.Start("--size", "128M").Mount();
-        Assert.Contains("calls come over io_uring", Log, StringComparison.Ordinal);
+        string drive = BorrowDrive();
+        Assert.Contains("calls come over io_uring", RelayLog);
         return drive;
     }
 
     /// <summary>A script that runs a program which can suspend the relay, and resumes the relay at the end.</summary>
     private string Python(string program) => $$"""
-        trap 'kill -CONT {{Relay}} 2> /dev/null || true' EXIT
+        trap 'kill -CONT {{Relay()}} 2> /dev/null || true' EXIT
         python3 -I - <<'END'
         import ctypes, fcntl, glob, os, signal, socket, threading, time
-        relay, last = {{Relay}}, max(os.sched_getaffinity(0))
+        relay, last = {{Relay()}}, max(os.sched_getaffinity(0))
         def wait_for(condition):
             while not condition(): time.sleep(0.001)
         def halt():

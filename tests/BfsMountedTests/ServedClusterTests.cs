@@ -2,9 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using BfsBench;
 using BfsClient.Commands.Status;
-using BfsCore;
-using BfsCore.Hosting;
-using BfsTests.Mounted;
 
 namespace BfsTests.Mounted;
 
@@ -100,15 +97,13 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
         public Served() => _drive = new Lazy<string>(() =>
         {
             Cluster.Init("--size", "64M");
-            Cluster.SetWatchdog(0);
-            ClusterConfig config = ClusterFile.Read(Cluster.Files.ClusterFile);
-            ClusterFile.Write(Cluster.Files.ClusterFile,
+            Cluster.Configure(config =>
                 config with { Clients = [config.Clients[0] with { Name = Name }, .. config.Clients.Skip(1)] });
             Cluster.Bfs("cluster", "start").Succeeded();
             return Cluster.Mount();
         });
 
-        internal ClusterFixture Cluster { get; } = new();
+        internal ClusterFixture Cluster { get; } = new() { RunsCommandsInProcess = true };
 
         internal string Url
         {

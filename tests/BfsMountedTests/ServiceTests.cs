@@ -9,18 +9,16 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// The commands of the units for systemd, run as it runs them; systemd itself is not there where tests run.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class ServiceTests : IDisposable
+public sealed class ServiceTests : ClusterTest
 {
     private const string Start = "ExecStart=", Stop = "ExecStop=-";
     private const int ReadyMillis = 60_000;
 
-    private readonly ClusterFixture _cluster = new();
     private readonly Socket _notified = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
     private readonly List<Process> _services = [];
 
-    public void Dispose()
+    private protected override void CleanUp()
     {
         foreach (Process service in _services)
         {
@@ -28,57 +26,54 @@ public sealed class ServiceTests : IDisposable
             service.Dispose();
         }
         _notified.Dispose();
-        _cluster.Dispose();
     }
 
     [MountedFact]
     public void Services_say_when_they_are_ready_go_on_after_failures_and_stop_in_order()
     {
-        _notified.Bind(new UnixDomainSocketEndPoint(_cluster.PathOf("notify")));
+        _notified.Bind(new UnixDomainSocketEndPoint(Cluster.PathOf("notify")));
         _notified.ReceiveTimeout = ReadyMillis;
-        _cluster.Init("--size", "64M");
-        _cluster.SetWatchdog(0);
-        string drive = _cluster.NewMountPoint("my drive");
-        Assert.Equal(2, _cluster.Bfs("service", "install", "--dry-run", "--metrics", "70000").ExitCode);
+        Cluster.Init("--size", "64M");
+        string drive = Cluster.NewMountPoint("my drive");
+        Assert.Equal(2, Cluster.Bfs("service", "install", "--dry-run", "--metrics", "70000").ExitCode);
         int port = FreePorts.Find(1);
-        string[] units = _cluster.Bfs("service", "install", "--dry-run", "--mount", drive, "--metrics", $"{port}")
-            .Succeeded().Output.Split('\n');
+        string[] units = Bfs("service", "install", "--dry-run", "--mount", drive, "--metrics", $"{port}").Split('\n');
         string[] commands = [.. units.Where(line => line.StartsWith(Start, StringComparison.Ordinal))
             .Select(line => line[Start.Length..])];
 
         Process replicas = Serve(commands[0]), mount = Serve(commands[1]), metrics = Serve(commands[2]);
-        _cluster.Work(drive, "echo written > file");
+        Cluster.Work(drive, "echo written > file");
 
         // One that was killed comes back, one that was stopped does not.
-        _cluster.Bfs("replica", "stop", "1").Succeeded();
-        ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
-        ClusterFixture.WaitFor(() => _cluster.PidOf(2) is not null);
-        Assert.Null(_cluster.PidOf(1));
+        Bfs("replica", "stop", "1");
+        KillReplica(2);
+        ClusterFixture.WaitFor(() => Cluster.PidOf(2) is not null);
+        Assert.Null(Cluster.PidOf(1));
 
         using (var client = new HttpClient { BaseAddress = new Uri($"http://localhost:{port}") })
         {
             ClusterFixture.WaitFor(() => Get(client, "/health")
                 .StartsWith($"{TestedCluster.N - 1} of {TestedCluster.N} ", StringComparison.Ordinal));
-            Assert.Contains("\nbfs_replica_reachable{replica=\"1\"} 0\n", Get(client, "/metrics"),
-                StringComparison.Ordinal);
-            Assert.Contains("<td data-name=\"is\">unreachable</td>", Get(client, "/"), StringComparison.Ordinal);
+            Assert.Contains("\nbfs_replica_reachable{replica=\"1\"} 0\n", Get(client, "/metrics"));
+            Assert.Contains("<td data-name=\"is\">unreachable</td>", Get(client, "/"));
         }
         End(metrics);
 
         string stop = Assert.Single(units, line => line.StartsWith(Stop, StringComparison.Ordinal))[Stop.Length..];
-        _cluster.Work("/", stop);
+        Cluster.Work("/", stop);
         End(mount);
         End(replicas);
-        Assert.Empty(_cluster.Processes());
+        Assert.Empty(Cluster.Processes());
     }
 
     /// <summary>A full pipe holds the relay at its last line.</summary>
     [MountedFact]
     public void A_signal_after_the_unmount_leaves_the_relay_its_exit_code()
     {
-        string drive = _cluster.Start("--size", "64M").NewMountPoint("drive");
-        string output = _cluster.Work(_cluster.PathOf(""), $"""
-            export BFS_HOME={_cluster.Home}
+        Borrow();
+        string drive = Cluster.NewMountPoint("drive");
+        string output = Cluster.Work(Cluster.PathOf(""), $"""
+            export BFS_HOME={Cluster.Home}
             mkfifo output; exec 3<>output
             dotnet {ClusterFixture.Program} mount {drive} --foreground >&3 2>&1 & relay=$!
             read -r -t 60 <&3
@@ -95,15 +90,15 @@ public sealed class ServiceTests : IDisposable
     [RootFact]
     public void Services_are_installed_changed_shown_and_removed()
     {
-        _cluster.Init("--size", "64M");
-        string systemctl = _cluster.PathOf("systemctl");
+        Cluster.Init("--size", "64M");
+        string systemctl = Cluster.PathOf("systemctl");
         File.WriteAllText(systemctl, $"""
             #!/bin/sh
-            [ "$1" = show ] && echo active || echo "$*" >>{_cluster.PathOf("told")}
+            [ "$1" = show ] && echo active || echo "$*" >>{Cluster.PathOf("told")}
             """);
         File.SetUnixFileMode(systemctl, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        string output = _cluster.Work("/", $"""
-            export PATH={_cluster.PathOf("")}:$PATH BFS_HOME={_cluster.Home}
+        string output = Cluster.Work("/", $"""
+            export PATH={Cluster.PathOf("")}:$PATH BFS_HOME={Cluster.Home}
             unshare --mount bash -euc '
               for i in /run/systemd /etc/systemd /mnt /sbin; do mkdir -p $i; mount -t tmpfs none $i; done
               mkdir /run/systemd/system /etc/systemd/system
@@ -119,11 +114,10 @@ public sealed class ServiceTests : IDisposable
               $bfs service uninstall
               ls /etc/systemd/system | wc -l'
             """);
-        Assert.Contains("needs the line 'user_allow_other' in /etc/fuse.conf, as nobody mounts the drive", output,
-            StringComparison.Ordinal);
+        Assert.Contains("needs the line 'user_allow_other' in /etc/fuse.conf, as nobody mounts the drive", output);
         Assert.Matches(@"bfs-mount-mnt-drive\.service +│ active", output);
-        Assert.EndsWith("\n0\n", output, StringComparison.Ordinal);
-        string[] told = File.ReadAllLines(_cluster.PathOf("told"));
+        Assert.EndsWith("\n0\n", output);
+        string[] told = File.ReadAllLines(Cluster.PathOf("told"));
         string[] install = ["daemon-reload", "enable", "restart"];
         Assert.Equal([.. install, .. install, "disable", "daemon-reload"], told.Select(line => line.Split(' ')[0]));
         Assert.Equal("restart -- bfs-mount-mnt-drive.service", told[5]);
@@ -133,13 +127,13 @@ public sealed class ServiceTests : IDisposable
     [RootFact]
     public void A_drive_becomes_read_only_and_writable_again_while_it_is_mounted()
     {
-        _cluster.Start("--size", "64M");
-        _cluster.Work(_cluster.Home, "chown nobody .");
-        string drive = _cluster.Mount("drive", "-o", "xattr,allow_other"), helper = _cluster.PathOf("helper");
+        Cluster.Start("--no-rep", "--size", "64M");
+        Cluster.Work(Cluster.Home, "chown nobody .");
+        string drive = Cluster.Mount("drive", "-o", "xattr,allow_other"), helper = Cluster.PathOf("helper");
         // Root's mount leaves nothing that would keep the cluster's owner from mounting.
-        Assert.Equal("", _cluster.Work(_cluster.Home, "find client ! -user nobody"));
+        Assert.Equal("", Cluster.Work(Cluster.Home, "find client ! -user nobody"));
         File.WriteAllText(helper, MountHelpers.Script([$"{Repository.Root}/bfs"], "mount-helper"));
-        string output = _cluster.Work(drive, $"""
+        string output = Cluster.Work(drive, $"""
             echo 1 > file
             unshare --mount bash -euc '
               mount -t tmpfs none /sbin
@@ -156,11 +150,11 @@ public sealed class ServiceTests : IDisposable
             cat file
             """);
         string[] lines = output.Split('\n');
-        Assert.Contains("Read-only file system", lines[0], StringComparison.Ordinal);
+        Assert.Contains("Read-only file system", lines[0]);
         Assert.Equal("rw,nosuid,nodev,relatime", lines[1]);
-        Assert.Contains("open for writing", lines[2], StringComparison.Ordinal);
-        Assert.Contains("'sync': cannot change", lines[3], StringComparison.Ordinal);
-        Assert.EndsWith("\n1\n2\n", output, StringComparison.Ordinal);
+        Assert.Contains("open for writing", lines[2]);
+        Assert.Contains("'sync': cannot change", lines[3]);
+        Assert.EndsWith("\n1\n2\n", output);
     }
 
     private static string Get(HttpClient client, string path)
@@ -174,18 +168,20 @@ public sealed class ServiceTests : IDisposable
     /// <summary>Starts a service, and waits until it says that it is ready.</summary>
     private Process Serve(string command)
     {
-        Process service = _cluster.Launch("bash", "-c",
-            $"NOTIFY_SOCKET='{_cluster.PathOf("notify")}' exec {command} 2>&1");
+        Process service = Cluster.Launch("bash", "-c",
+            $"NOTIFY_SOCKET='{Cluster.PathOf("notify")}' exec {command} 2>&1");
         _services.Add(service);
         byte[] message = new byte[100];
-        Assert.Equal("READY=1", Encoding.UTF8.GetString(message, 0, _notified.Receive(message)));
+        int length = _notified.Receive(message);
+        Assert.Equal("READY=1", Encoding.UTF8.GetString(message, 0, length));
         return service;
     }
 
     private static void End(Process service)
     {
         Process.Start("kill", ["-TERM", $"{service.Id}"]).WaitForExit();
-        Assert.True(service.WaitForExit(ReadyMillis), "it does not end");
+        bool hasEnded = service.WaitForExit(ReadyMillis);
+        Assert.True(hasEnded, "the service does not end");
         Assert.True(service.ExitCode == 0, service.StandardOutput.ReadToEnd());
     }
 }

@@ -1,28 +1,19 @@
-using BfsCore;
-using BfsCore.Hosting;
-
 namespace BfsTests.Mounted;
 
 /// <summary>
 /// Several mounts that work on the same files, each with what it knows of them (docs/internals/leases.md, "Leases").
 /// The kernel keeps no attributes and names here, so that each system call asks the relay.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class SharedDriveTests : IDisposable
+public sealed class SharedDriveTests : ClusterTest
 {
     private const string Fresh = "attr_timeout=0,entry_timeout=0";
 
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
-    public void What_another_mount_did_is_seen_by_the_next_system_call()
+    public void A_change_on_another_mount_is_seen_by_the_next_system_call()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first", "-o", Fresh);
-        string second = _cluster.Mount("second", "-o", Fresh);
-        string output = _cluster.Work(first, $$"""
+        (string first, string second) = BorrowTwoDrives(Fresh);
+        string output = Cluster.Work(first, $$"""
             here={{first}} there={{second}}
             for i in $(seq {{TestSize.Of(8, longRun: 25)}}); do
               for side in here there; do
@@ -50,10 +41,9 @@ public sealed class SharedDriveTests : IDisposable
     [Fact]
     public void A_mount_that_was_suspended_sees_what_changed_meanwhile_and_holds_nobody_up_for_long()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first", "-o", Fresh);
-        string second = _cluster.Mount("second", "-o", Fresh);
-        int relay = ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(Limits.FirstClientId + 1)))!.Value;
-        string output = _cluster.Work(first, $"""
+        (string first, string second) = BorrowTwoDrives(Fresh);
+        int relay = Relay(mount: 1);
+        string output = Cluster.Work(first, $"""
             for i in $(seq 5); do
               echo old$i > file; ls -l {second} > /dev/null; [ "$(cat {second}/file)" = old$i ]
               kill -STOP {relay}

@@ -1,4 +1,3 @@
-using BfsClient.Commands.Mounts;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -7,32 +6,26 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// Two mounts with usual options on the same files: what one does never takes anything away from the other.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class SharingTests : IDisposable
+public sealed class SharingTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     /// <summary>
     /// The relay is suspended while a program writes, a few milliseconds after the last of it was acknowledged; the
     /// other mount does not wait for it.
     /// </summary>
     [Fact]
-    public void What_a_mount_sends_late_undoes_nothing_that_another_has_written()
+    public void Late_changes_of_a_mount_undo_no_write_of_another()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first");
-        string second = _cluster.Mount("second");
-        int relay = ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(Limits.FirstClientId)))!.Value;
-        string output = _cluster.Work(first, $$"""
+        (string first, string second) = BorrowTwoDrives();
+        int relay = Relay();
+        string output = Cluster.Work(first, $$"""
             for i in $(seq 100); do echo old > f$i; done
-            (for i in $(seq 100); do echo late > f$i; echo $i > {{_cluster.PathOf("last")}}; done) & writer=$!
-            until [ -s {{_cluster.PathOf("last")}} ]; do sleep 0.01; done
+            (for i in $(seq 100); do echo late > f$i; echo $i > {{Cluster.PathOf("last")}}; done) & writer=$!
+            until [ -s {{Cluster.PathOf("last")}} ]; do sleep 0.01; done
             kill -STOP {{relay}}
             trap 'kill -CONT {{relay}}' EXIT
             disown $writer; kill -KILL $writer
-            under_way=$(($(cat {{_cluster.PathOf("last")}}) + 1))
+            under_way=$(($(cat {{Cluster.PathOf("last")}}) + 1))
             for i in $(seq 100); do [ $i = $under_way ] || echo theirs > {{second}}/f$i; done
             kill -CONT {{relay}}
             for i in $(seq 100); do [ $i = $under_way ] || [ "$(cat f$i)$(cat {{second}}/f$i)" = theirstheirs ]; done
@@ -40,22 +33,40 @@ public sealed class SharingTests : IDisposable
             """);
         Assert.Equal("all there\n", output);
         // The call waits for the results of all late changes.
-        _cluster.Work(first, "sync . || true");
-        bool hasLost = File.ReadAllText(Path.Combine(_cluster.Files.Clients, MountCommand.LogName))
+        Cluster.Work(first, "sync . || true");
+        bool hasLost = RelayLog
             .Contains("change is lost", StringComparison.Ordinal);
-        Assert.Equal(hasLost, _cluster.Work(first, "LC_ALL=C mkdir probe 2>&1 || true")
+        Assert.Equal(hasLost, Cluster.Work(first, "LC_ALL=C mkdir probe 2>&1 || true")
             .Contains("Read-only file system", StringComparison.Ordinal));
-        _cluster.Bfs("resume", first).Succeeded();
-        _cluster.Work(first, "rm f1");
-        Assert.Equal(hasLost ? 1 : 0, _cluster.Bfs("unmount", first).ExitCode);
+        Bfs("resume", first);
+        Cluster.Work(first, "rm f1");
+        Assert.Equal(hasLost ? 1 : 0, Cluster.Bfs("unmount", first).ExitCode);
     }
 
     [Fact]
-    public void Names_and_ends_of_files_are_those_of_now_and_open_files_stay()
+    public void A_file_closed_on_one_mount_is_current_when_another_opens_it()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first");
-        string second = _cluster.Mount("second");
-        string output = _cluster.Work(first, $$"""
+        (string first, string second) = BorrowTwoDrives();
+        string output = Cluster.Work(first, $"""
+            for i in $(seq 50); do
+              echo "version $i from the first" > shared; [ "$(cat {second}/shared)" = "version $i from the first" ]
+              echo "version $i from the second" > {second}/shared; [ "$(cat shared)" = "version $i from the second" ]
+            done
+            mkdir directory; touch {second}/directory/file; rm directory/file
+            # A name may be used without asking for a second.
+            for i in $(seq 100); do [ -e {second}/directory/file ] || break; sleep 0.1; done
+            [ ! -e {second}/directory/file ] && echo gone
+            """);
+        Assert.Equal("gone\n", output);
+        Assert.NotEqual(ClientOf(first), ClientOf(second));
+    }
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public void Names_and_sizes_are_current_and_open_files_outlive_their_names()
+    {
+        (string first, string second) = BorrowTwoDrives();
+        string output = Cluster.Work(first, $$"""
             there={{second}}
 
             mkdir d; touch d/old; ls $there/d > /dev/null; sleep 1.2; ls -l $there/d > /dev/null
@@ -81,9 +92,8 @@ public sealed class SharingTests : IDisposable
     [Fact]
     public void Locks_count_on_all_machines_and_end_with_their_holder()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first");
-        string second = _cluster.Mount("second");
-        string output = _cluster.Work(first, $$"""
+        (string first, string second) = BorrowTwoDrives();
+        string output = Cluster.Work(first, $$"""
             there={{second}}
 
             flock lock sleep 100 & holder=$!
@@ -125,28 +135,27 @@ public sealed class SharingTests : IDisposable
     [Fact]
     public void An_evicted_mount_frees_its_lock_is_fenced_and_mounts_again()
     {
-        string first = _cluster.Start("--size", "64M").Mount("first");
-        string second = _cluster.Mount("second");
+        (string first, string second) = BorrowTwoDrives();
         ClusterFixture.WaitFor(() =>
-            _cluster.Status().GetProperty("version").ToString() == $"{ProtocolVersion.Latest}");
-        _cluster.Work(second, $$"""
+            Cluster.Status().GetProperty("version").ToString() == $"{ProtocolVersion.Latest}");
+        Cluster.Work(second, $$"""
             exec 3> {{first}}/lock; flock 3
             if flock -n lock true; then exit 1; fi
             dotnet {{ClusterFixture.Program}} client evict {{Limits.FirstClientId}}
             flock -n lock true
             if mkdir {{first}}/fenced; then exit 1; fi
             """);
-        _cluster.Bfs("unmount", first).Succeeded();
-        _cluster.Bfs("mount", first, "--client", $"{Limits.FirstClientId}").Succeeded();
-        _cluster.Work(first, "mkdir fenced");
+        Bfs("unmount", first);
+        Bfs("mount", first, "--client", $"{Limits.FirstClientId}");
+        Cluster.Work(first, "mkdir fenced");
     }
 
     /// <summary>As services in sandboxes and containers have.</summary>
     [Fact]
     public void A_relay_ends_though_somebody_has_a_copy_of_the_mount_table()
     {
-        string drive = _cluster.Start("--size", "64M").Mount();
-        string output = _cluster.Work("/", $$"""
+        string drive = BorrowDrive();
+        string output = Cluster.Work("/", $$"""
             unshare -m --propagation private sleep 100 & copy=$!
             trap 'kill $copy' EXIT
             until [ "$(readlink /proc/$copy/ns/mnt)" != "$(readlink /proc/self/ns/mnt)" ]; do sleep 0.01; done
@@ -155,6 +164,9 @@ public sealed class SharingTests : IDisposable
             echo ended
             """);
         Assert.Equal("ended\n", output);
-        Assert.Null(ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(Limits.FirstClientId))));
+        Assert.Null(ProcessLock.HolderOf(Cluster.Files.ClientLock(new ClientId(Limits.FirstClientId))));
     }
+
+    private string ClientOf(string mountPoint) => Directory.GetFiles(Cluster.Files.Clients, "*.mount")
+        .Single(f => File.ReadAllText(f).StartsWith(mountPoint + "\n", StringComparison.Ordinal));
 }

@@ -57,16 +57,16 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
               if $harm 2> /dev/null; then echo "$harm succeeded"; exit 1; fi
             done
             yes | dd of=filler bs=64k iflag=fullblock conv=fsync || true
-            """), StringComparison.Ordinal);
+            """));
         string key = Cluster.Files.AdministratorKey;
         File.Move(key, key + ".away");
         CommandResult withoutKey = Cluster.Bfs("snapshot", "delete", "unprotected");
         File.Move(key + ".away", key);
-        Assert.Contains("no administrator's key", withoutKey.Error, StringComparison.Ordinal);
-        Assert.Contains("\"good\" is protected for another", Refusal("delete", "good"), StringComparison.Ordinal);
+        Assert.Contains("no administrator's key", withoutKey.Error);
+        Assert.Contains("\"good\" is protected for another", Refusal("delete", "good"));
         // The replicas refuse it too.
         Sign(new DriveCommand([id]));
-        Assert.Contains("Remove files that are in no snapshot", Refusal("restore", "good"), StringComparison.Ordinal);
+        Assert.Contains("Remove files that are in no snapshot", Refusal("restore", "good"));
 
         Cluster.Work(Drive, "rm filler; until [ $(stat -f -c %a .) -gt 4000 ]; do sleep 0.1; done");
         Assert.Equal("done", Json("restore", "good").GetProperty("state").GetString());
@@ -98,20 +98,18 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         JsonElement list = Json("list", "--cluster", other);
         // The first command has left the machine's only key free.
         Snapshot("list", "--cluster", other);
-        Assert.Contains("is in use", Refusal("list", "--cluster", Machine(Cluster, "copy", Limits.FirstClientId)),
-            StringComparison.Ordinal);
+        Assert.Contains("is in use", Refusal("list", "--cluster", Machine(Cluster, "copy", Limits.FirstClientId)));
         string undo = list.GetProperty("restore").GetProperty("undo").GetString()!;
         Assert.Equal("new\n", Cluster.Work(Drive, $"cat '.snapshots/{undo}/desk/new'"));
 
         uint id = list.GetProperty("snapshots").EnumerateArray()
             .Single(one => one.GetProperty("name").GetString() == "monday").GetProperty("id").GetUInt32();
         MemberChange proposal = ChangeOf.Command(new DriveCommand([id]).Encode())
-            .ProposedTo(ClusterFile.Read(Cluster.Files.ClusterFile));
+            .ProposedTo(Cluster.Config);
         Assert.Contains($"{id} is \"monday\" of", Cluster.Bfs("sign", "--dry-run",
-            PastedText.Encode(MemberChanges.ProposalPrefix, proposal.Bytes.Span)).Succeeded().Output,
-            StringComparison.Ordinal);
+            PastedText.Encode(MemberChanges.ProposalPrefix, proposal.Bytes.Span)).Succeeded().Output);
         Snapshot("delete", "monday/", undo);
-        Assert.DoesNotContain("monday", Cluster.Work(Drive, "ls .snapshots || true"), StringComparison.Ordinal);
+        Assert.DoesNotContain("monday", Cluster.Work(Drive, "ls .snapshots || true"));
     }
 
     [Fact]
@@ -130,9 +128,9 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         CommandResult deletion = Cluster.Bfs("snapshot", "delete", "second", "--cluster", administrator).Succeeded();
 
         Cluster.Bfs("unmount", mounted).Succeeded();
-        Assert.Contains($":{mounted}; programs that read it", deletion.Error, StringComparison.Ordinal);
-        Assert.Contains("deleted second", deletion.Output, StringComparison.Ordinal);
-        Assert.Contains("on the mount of another snapshot", result.Error, StringComparison.Ordinal);
+        Assert.Contains($":{mounted}; programs that read it", deletion.Error);
+        Assert.Contains("deleted second", deletion.Output);
+        Assert.Contains("on the mount of another snapshot", result.Error);
     }
 
     [Fact]
@@ -161,13 +159,13 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         Assert.Contains("the working directory was removed", Cluster.Work(Drive, $"""
             {s_bfs}
             mkdir gone; cd gone; rmdir ../gone; bfs snapshot list --mount . 2>&1 || true
-            """), StringComparison.Ordinal);
+            """));
 
     [Fact]
     [Trait("Category", "Long")]
     public void A_replaced_replica_serves_all_snapshots_after_another_has_failed()
     {
-        using var cluster = new ClusterFixture();
+        using var cluster = new ClusterFixture { RunsCommandsInProcess = true };
         string drive = cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
         cluster.Work(drive, $"mkdir home; cd home\n{Tree}");
         string[] expected = [.. Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"""
@@ -184,7 +182,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         Directory.Delete(cluster.Files.Replica(new ReplicaId(2)), recursive: true);
         cluster.Bfs("replica", "replace", "2", "--host", "127.0.0.1", "--port", $"{cluster.Port + 52}").Succeeded();
         cluster.Bfs("replica", "start", "2").Succeeded();
-        cluster.Bfs("status", "--wait", "120").Succeeded();
+        cluster.AwaitCaughtUp();
         cluster.Bfs("replica", "stop", "0").Succeeded();
 
         // Every result now needs the new replica's vote.
@@ -197,7 +195,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     [Trait("Category", "Long")]
     public void Two_administrators_change_the_schedule_and_delete_without_a_mount()
     {
-        using var cluster = new ClusterFixture();
+        using var cluster = new ClusterFixture { RunsCommandsInProcess = true };
         cluster.Start("--size", "64M");
         string second = Machine(cluster, "second", client: null);
 
@@ -214,10 +212,9 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
             bfs snapshot list --json
             """);
 
-        Assert.Contains(" is \"a\" of ", output, StringComparison.Ordinal);
-        Assert.Contains("""{"minutely":0,"hourly":0,"daily":3,"weekly":0,"keepAtLeastSeconds":172800}""", output,
-            StringComparison.Ordinal);
-        Assert.DoesNotContain("\"name\":\"a\"", output, StringComparison.Ordinal);
+        Assert.Contains(" is \"a\" of ", output);
+        Assert.Contains("""{"minutely":0,"hourly":0,"daily":3,"weekly":0,"keepAtLeastSeconds":172800}""", output);
+        Assert.DoesNotContain("\"name\":\"a\"", output);
     }
 
     /// <summary>Another machine's directory of the cluster, with the key of one client or of none.</summary>
@@ -246,13 +243,16 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     }
 
     /// <summary>Without the checks of "bfs snapshot".</summary>
-    private void Sign(DriveCommand command) =>
-        Assert.NotNull(new MemberChanges(Cluster.Files).Make(ChangeOf.Command(command.Encode())));
+    private void Sign(DriveCommand command)
+    {
+        var made = new MemberChanges(Cluster.Files).Make(ChangeOf.Command(command.Encode()));
+        Assert.NotNull(made);
+    }
 
     /// <summary>The mounted drive of this class's tests. It starts at its first use.</summary>
     public sealed class Shared : IDisposable
     {
-        private readonly ClusterFixture _cluster = new() { TakesFaults = true };
+        private readonly ClusterFixture _cluster = new() { TakesFaults = true, RunsCommandsInProcess = true };
         private readonly Lazy<string> _drive;
 
         public Shared() => _drive = new(() => _cluster.Start("--size", "48M").Mount("drive", "-o", "xattr"));

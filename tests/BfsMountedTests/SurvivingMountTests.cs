@@ -6,9 +6,8 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// The power fails at all replicas, but not where the drive is mounted (docs/guide/using.md, "Errors").
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Recovering")]
-public sealed class SurvivingMountTests : IDisposable
+public sealed class SurvivingMountTests : ClusterTest
 {
     /// <summary>The replicas sync by themselves now and then, so a failure may find nothing to undo.</summary>
     private const int MaxFailures = 8;
@@ -32,50 +31,48 @@ public sealed class SurvivingMountTests : IDisposable
         print(fsync(fd))
         """;
 
-    private readonly ClusterFixture _cluster = new();
     private LoopDisks? _disks;
     private Process? _writer;
     private List<int> _servers = [];
     private List<int> _relays = [];
 
-    public void Dispose()
+    private protected override void CleanUp()
     {
         _writer?.Kill();
         _relays.ForEach(ClusterFixture.Kill);
         _servers.ForEach(ClusterFixture.Kill);
         _writer?.Dispose();
         _disks?.Dispose();
-        _cluster.Dispose();
     }
 
     [LoopDisksFact]
     public void Fsync_fails_if_a_write_was_undone_and_the_mount_goes_on()
     {
-        _cluster.Init("--size", "256M");
-        _cluster.SetWatchdog(0);
-        _disks = new LoopDisks(_cluster.PathOf("images"),
-            [.. TestedCluster.All.Select(i => _cluster.Files.Replica(new ReplicaId(i)))], 600);
+        Cluster.Init("--size", "256M");
+        _disks = new LoopDisks(Cluster.PathOf("images"),
+            [.. TestedCluster.All.Select(i => Cluster.Files.Replica(new ReplicaId(i)))], 600);
         StartServers();
-        string drive = _cluster.Mount();
-        _relays = [.. _cluster.Processes().Except(_servers)];
+        string drive = Cluster.Mount();
+        _relays = [.. Cluster.Processes().Except(_servers)];
         for (int round = 0; round < MaxFailures; round++)
         {
-            string file = $"file{round}", back = _cluster.PathOf($"back{round}");
-            _writer = _cluster.Launch("python3", "-c", Writer, Path.Combine(drive, file), back);
+            string file = $"file{round}", back = Cluster.PathOf($"back{round}");
+            _writer = Cluster.Launch("python3", "-c", Writer, Path.Combine(drive, file), back);
             Assert.Equal("written", _writer.StandardOutput.ReadLine());
             _disks.LosePower();
             _servers.ForEach(ClusterFixture.Kill);
             _disks.Restart();
-            PowerFailureTests.ForgetBoot(_cluster, TestedCluster.All);
+            ForgetBoot(TestedCluster.All);
             StartServers();
             File.WriteAllText(back, "");
-            Assert.True(_writer.WaitForExit(TimeSpan.FromMinutes(2)), "the mount does not go on");
+            bool hasEnded = _writer.WaitForExit(TimeSpan.FromMinutes(2));
+            Assert.True(hasEnded, "the mount does not go on");
             string said = _writer.StandardOutput.ReadToEnd() + _writer.StandardError.ReadToEnd();
-            if (_cluster.Work(drive, $"cat {file}") == "oldend")
+            if (Cluster.Work(drive, $"cat {file}") == "oldend")
             {
                 Assert.Equal("ok EIO old ok\n", said);
                 Assert.Contains($"/{file}: changes since the last sync may be lost",
-                    _cluster.Work(_cluster.Home, "cat client/relay*.log"));
+                    Cluster.Work(Cluster.Home, "cat client/relay*.log"));
                 return;
             }
             Assert.Matches("^ok (ok|EIO) new ok\n$", said);
@@ -85,7 +82,7 @@ public sealed class SurvivingMountTests : IDisposable
 
     private void StartServers()
     {
-        _cluster.Bfs("cluster", "start").Succeeded();
-        _servers = [.. _cluster.Processes().Except(_relays)];
+        Bfs("cluster", "start");
+        _servers = [.. Cluster.Processes().Except(_relays)];
     }
 }

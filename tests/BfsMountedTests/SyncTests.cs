@@ -1,26 +1,18 @@
 using BfsClient.Commands.Machine;
-using BfsClient.Commands.Mounts;
 using BfsClient.Mount.Fuse;
-using BfsCore;
-using BfsCore.Hosting;
 
 namespace BfsTests.Mounted;
 
 /// <summary>sync(2), which names no file and concerns the whole machine.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class SyncTests : IDisposable
+public sealed class SyncTests : ClusterTest
 {
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [HearsOfSyncFact]
-    public void It_waits_for_the_replicas_and_for_no_relay_that_has_nothing_new_or_is_dead()
+    public void Sync_waits_for_the_replicas_but_not_for_an_idle_or_dead_relay()
     {
-        string drive = _cluster.Start("--size", "64M").Mount();
-        int relay = ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(Limits.FirstClientId)))!.Value;
-        _cluster.Work(drive, $$"""
+        string drive = BorrowDrive();
+        int relay = Relay();
+        Cluster.Work(drive, $$"""
             python3 - <<'EOF'
             import glob, os, signal, threading, time
 
@@ -46,7 +38,7 @@ public sealed class SyncTests : IDisposable
             def opened(start):
                 return [path for path in map(link, glob.glob("/proc/{{relay}}/fd/*")) if path.startswith(start)]
 
-            replicas = [{{_cluster.PidsOf(TestedCluster.TooMany, ", ")}}]
+            replicas = [{{Cluster.PidsOf(TestedCluster.TooMany, ", ")}}]
             file = os.open("file", os.O_WRONLY | os.O_CREAT)
             os.write(file, bytes(4096))
             try:
@@ -66,8 +58,7 @@ public sealed class SyncTests : IDisposable
             EOF
             """);
         ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
-        Assert.DoesNotContain("sync ", File.ReadAllText(Path.Combine(_cluster.Files.Clients, MountCommand.LogName)),
-            StringComparison.Ordinal);
+        Assert.DoesNotContain("sync ", RelayLog);
     }
 }
 

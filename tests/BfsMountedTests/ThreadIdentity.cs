@@ -17,7 +17,11 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
     public static ThreadIdentity Choose(Random random)
     {
         int user = random.Next(4);
-        return new(user, user == 0 ? AllCapabilities : random.Next(2) == 0 ? 0 : (uint)random.Next(16));
+        if (user == 0)
+        {
+            return new(user, AllCapabilities);
+        }
+        return new(user, random.Next(2) == 0 ? 0 : (uint)random.Next(16));
     }
 
     /// <param name="call">Returns what the C library does.</param>
@@ -27,21 +31,27 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
         // Effective, permitted and inheritable ones, twice.
         uint[] own = new uint[6], groups = new uint[1024];
         int groupCount = GetGroups(groups.Length, groups);
-        Assert.Equal(0, GetCapabilities(Header, own));
+        Require(GetCapabilities(Header, own));
         int error;
         try
         {
-            Assert.Equal(0, SystemCall(SetGroupsCall, User >= 2 ? 1 : 0, [1]));
-            _ = (SetGroup(User), SetUser(User));
-            Assert.Equal(0, SetCapabilities(Header, [Capabilities, own[1], own[2], 0, own[4], own[5]]));
+            Require(SystemCall(SetGroupsCall, User >= 2 ? 1 : 0, [1]));
+            _ = SetGroup(User);
+            _ = SetUser(User);
+            Require(SetCapabilities(Header, [Capabilities, own[1], own[2], 0, own[4], own[5]]));
             error = call() < 0 ? Marshal.GetLastPInvokeError() : 0;
         }
         finally
         {
-            _ = (SetUser(0), SetGroup(0), SetCapabilities(Header, own), SystemCall(SetGroupsCall, groupCount, groups));
+            _ = SetUser(0);
+            _ = SetGroup(0);
+            Require(SetCapabilities(Header, own));
+            Require(SystemCall(SetGroupsCall, groupCount, groups));
         }
         return error == 0 ? "done" : Marshal.GetPInvokeErrorMessage(error);
     }
+
+    private static void Require(nint result) => Assert.Equal(0, result);
 
     [LibraryImport("libc", EntryPoint = "setfsuid")]
     private static partial int SetUser(int user);

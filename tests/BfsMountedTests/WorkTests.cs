@@ -1,66 +1,23 @@
-using System.Globalization;
-
 namespace BfsTests.Mounted;
 
 /// <summary>
 /// Real work on a real drive: archives, version control, compilers, databases. Sizes grow with BFS_TEST_FILE_BYTES and
 /// BFS_TEST_FILES, for runs that have more time.
 /// </summary>
-[Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class WorkTests : IClassFixture<WorkTests.Drive>
+public sealed class WorkTests : ClusterTest
 {
-    private readonly Drive _drive;
-
-    public WorkTests(Drive drive) => _drive = drive;
-
-    /// <summary>One cluster and one drive for all of them; each works in a directory of its own.</summary>
-    public sealed class Drive : IDisposable
-    {
-        private readonly ClusterFixture _cluster = new();
-
-        public Drive()
-        {
-            try
-            {
-                MountPoint = _cluster.Start().Mount();
-            }
-            catch
-            {
-                _cluster.Dispose();
-                throw;
-            }
-        }
-
-        public string MountPoint { get; }
-
-        /// <summary>Runs a script on the drive; $LOCAL is a directory elsewhere.</summary>
-        public string Work(string script)
-        {
-            string local = Directory.CreateTempSubdirectory("bfs-local-").FullName;
-            try
-            {
-                return _cluster.Work(MountPoint, $"LOCAL={local}\n{script}");
-            }
-            finally
-            {
-                Directory.Delete(local, recursive: true);
-            }
-        }
-
-        public void Dispose() => _cluster.Dispose();
-    }
-
     [Fact]
-    public void A_tree_of_2000_files_is_unpacked_as_it_was_packed()
+    public void A_tree_is_unpacked_as_it_was_packed()
     {
-        string output = _drive.Work(Scripts.MakeTree("$LOCAL/tree", 2000) + """
+        int files = TestSize.Of(600, longRun: 2000);
+        string output = Work(Scripts.MakeTree("$LOCAL/tree", files) + """
             tar cf $LOCAL/tree.tar -C $LOCAL tree
             mkdir untar; tar xf $LOCAL/tree.tar -C untar
             diff -r $LOCAL/tree untar/tree
             find untar -type f | wc -l
             """);
-        Assert.Equal("2000", output.Trim());
+        Assert.Equal($"{files}", output.Trim());
     }
 
     [Fact]
@@ -68,7 +25,7 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     public void Git_keeps_its_commits()
     {
         int commits = TestSize.Of(60, longRun: 500);
-        string output = _drive.Work($$"""
+        string output = Work($$"""
             git init -q repository; cd repository
             git config user.email test@example.com; git config user.name Test
             for i in $(seq {{commits}}); do echo "line $i" >> file$((i % 20)); git add -A; git commit -q -m $i; done
@@ -83,7 +40,7 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     [Fact]
     public void A_program_of_50_files_is_compiled_in_parallel_and_runs()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir program; cd program
             for i in $(seq 50); do echo "int f$i(int x) { return x + $i; }" > f$i.c; done
             { echo '#include <stdio.h>'; for i in $(seq 50); do echo "int f$i(int);"; done; echo 'int main(void) { int s = 0;'
@@ -98,7 +55,7 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     [Fact]
     public void SQLite_inserts_10000_rows_and_finds_its_file_whole()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir database; cd database
             { echo 'pragma journal_mode=delete; create table t(id integer primary key, text text);'
               for i in $(seq 10000); do
@@ -115,7 +72,7 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     [Fact]
     public void Rsync_has_nothing_to_do_the_second_time()
     {
-        string output = _drive.Work(Scripts.MakeTree("$LOCAL/tree", 500) + """
+        string output = Work(Scripts.MakeTree("$LOCAL/tree", TestSize.Of(200, longRun: 500)) + """
             rsync -a $LOCAL/tree/ copy/
             rsync -a -i $LOCAL/tree/ copy/ | wc -l
             diff -r $LOCAL/tree copy
@@ -126,9 +83,8 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     [Fact]
     public void A_large_file_is_read_back_as_it_was_written()
     {
-        string bytes = Environment.GetEnvironmentVariable("BFS_TEST_FILE_BYTES")
-            ?? (128L << 20).ToString(CultureInfo.InvariantCulture);
-        string output = _drive.Work($$"""
+        string bytes = Environment.GetEnvironmentVariable("BFS_TEST_FILE_BYTES") ?? $"{TestSize.Of(32, 128) << 20}";
+        string output = Work($$"""
             head -c {{bytes}} /dev/urandom > $LOCAL/large
             cp $LOCAL/large large
             sync large
@@ -141,8 +97,8 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     [Fact]
     public void A_directory_of_many_files_is_filled_listed_and_emptied()
     {
-        string count = Environment.GetEnvironmentVariable("BFS_TEST_FILES") ?? "5000";
-        string output = _drive.Work($$"""
+        string count = Environment.GetEnvironmentVariable("BFS_TEST_FILES") ?? $"{TestSize.Of(2000, longRun: 5000)}";
+        string output = Work($$"""
             mkdir many; cd many
             seq {{count}} | xargs touch
             ls | wc -l
@@ -157,7 +113,7 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
     [Fact]
     public void Names_times_modes_and_links_are_kept()
     {
-        string output = _drive.Work("""
+        string output = Work("""
             mkdir kinds; cd kinds
             echo text > "a file with blanks and ü"; chmod 640 "a file with blanks and ü"
             touch -d '2001-02-03 04:05:06.789012345 UTC' "a file with blanks and ü"
@@ -170,5 +126,15 @@ public sealed class WorkTests : IClassFixture<WorkTests.Drive>
         Assert.Equal(
             "640 2001-02-03 04:05:06.789012345 +0000\na file with blanks and ü\ntext\n2\nfifo\n1099511627776 0",
             output.Trim());
+    }
+
+    /// <summary>Runs a script on an empty drive; $LOCAL is a directory elsewhere.</summary>
+    private string Work(string script)
+    {
+        // The shared drive is too small for these.
+        bool isEnlarged = Environment.GetEnvironmentVariable("BFS_TEST_FILE_BYTES") is not null
+            || Environment.GetEnvironmentVariable("BFS_TEST_FILES") is not null;
+        string drive = isEnlarged ? Cluster.Start().Mount() : BorrowDrive();
+        return Cluster.Work(drive, $"LOCAL={Cluster.PathOf("local")}; mkdir $LOCAL\n{script}");
     }
 }

@@ -1,15 +1,11 @@
 using System.Diagnostics;
 using BfsClient.Commands.Machine;
-using BfsCore;
-using BfsCore.Hosting;
 
 namespace BfsTests.Mounted;
 
 /// <summary>A relay that is killed while it invalidates pages cannot exit until its connection is aborted.</summary>
-[Trait("Category", "Mounted")]
 [Collection("Operating")]
-[System.Runtime.Versioning.SupportedOSPlatform("linux")]
-public sealed class ZombieRelayTests : IDisposable
+public sealed class ZombieRelayTests : ClusterTest
 {
     /// <summary>The unlock writes the page back, and on a strict mount that waits for the stopped server.</summary>
     private const string KillWhileUnlocking = """
@@ -37,39 +33,35 @@ public sealed class ZombieRelayTests : IDisposable
         except OSError: print('failed', flush=True)
         """;
 
-    private readonly ClusterFixture _cluster = new();
-
-    public void Dispose() => _cluster.Dispose();
-
     [Fact]
-    public void Mounting_again_and_unmounting_end_it_and_the_calls_that_wait_for_it()
+    public void Mounting_again_and_unmounting_end_a_zombie_relay_and_its_waiting_calls()
     {
         Assert.SkipUnless(Environment.OSVersion.Version >= new Version(6, 6), "strict mounts map from Linux 6.6 on");
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "without fusectl only root can abort a connection");
-        string drive = _cluster.Start("--no-rep", "--size", "64M", "--clients", "1").Mount("drive", "-o", "strict");
-        _cluster.Work(drive, "echo before > file; sync file");
+        string drive = Cluster.Start("--no-rep", "--size", "64M", "--clients", "1").Mount("drive", "-o", "strict");
+        Cluster.Work(drive, "echo before > file; sync file");
         Clear(drive, "mount", drive, "-o", "strict");
-        Assert.Equal("efore\n", _cluster.Work(drive, "tail -c 6 file"));
-        Assert.Contains("stale", Clear(drive, "unmount", drive), StringComparison.Ordinal);
+        Assert.Equal("efore\n", Cluster.Work(drive, "tail -c 6 file"));
+        Assert.Contains("stale", Clear(drive, "unmount", drive));
     }
 
     private string Clear(string drive, params string[] command)
     {
-        int relay = ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(Limits.FirstClientId)))!.Value;
-        using Process program = _cluster.Launch("timeout", "-s", "KILL", "120", "python3", "-I", "-c",
-            KillWhileUnlocking, $"{drive}/file", $"{relay}", $"{_cluster.PidOf(0)}");
+        int relay = Relay();
+        using Process program = Cluster.Launch("timeout", "-s", "KILL", "120", "python3", "-I", "-c",
+            KillWhileUnlocking, $"{drive}/file", $"{relay}", $"{Cluster.PidOf(0)}");
         try
         {
             Assert.Equal("killed", program.StandardOutput.ReadLine());
             Assert.False(LinuxProcess.HasEnded(relay));
-            string output = _cluster.Bfs(command).Succeeded().Output;
+            string output = Bfs(command);
             Assert.Equal("failed", program.StandardOutput.ReadLine());
             ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
             return output;
         }
         catch
         {
-            _cluster.Run("umount", "-i", "-c", "-f", drive);
+            Cluster.Run("umount", "-i", "-c", "-f", drive);
             throw;
         }
     }

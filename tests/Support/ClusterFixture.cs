@@ -37,10 +37,15 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>Whether replicas that are started now obey "bfs fault".</summary>
     public bool TakesFaults { get; init; }
 
+    /// <summary>Whether commands run <see cref="InProcessCommand">in this process</see> where they can.</summary>
+    public bool RunsCommandsInProcess { get; init; }
+
     /// <summary>More for the environment of what is started.</summary>
     public Dictionary<string, string> Variables { get; } = [];
 
     public ClusterDirectory Files => new(Home);
+
+    public ClusterConfig Config => ClusterFile.Read(Files.ClusterFile);
 
     /// <summary>The bfs command as it was built together with the tests.</summary>
     public static string Program { get; } = Repository.Built("BfsClient", "bfs.dll");
@@ -50,30 +55,35 @@ internal sealed class ClusterFixture : IDisposable
 
     /// <summary>
     /// Creates a cluster on ports that no other test takes, even while this cluster is stopped. It is the
-    /// <see cref="TestedCluster"/> unless the options name a kind.
+    /// <see cref="TestedCluster"/> unless the options name a kind. Its replicas encrypt, as they do between machines.
+    /// Its watchdogs are off: they go by the time of the day, and would start a replica that a test has killed.
     /// </summary>
-    public void Init(params string[] options) => Bfs(["cluster", "init", "--port", $"{Port}", .. options,
-        .. options.Intersect(["--no-rep", "--bft-pk", "--tolerate"]).Any() ? [] : TestedCluster.Options]).Succeeded();
+    public void Init(params string[] options)
+    {
+        bool namesKind = options.Intersect(["--no-rep", "--bft-pk", "--tolerate"]).Any();
+        Bfs(["cluster", "init", "--port", $"{Port}", .. options, .. namesKind ? [] : TestedCluster.Options])
+            .Succeeded();
+        Configure(config => config with
+        {
+            WatchdogSeconds = 0,
+            Encryption = config.Mode == ClusterMode.NoRep ? Encryption.Auto : Encryption.Always,
+        });
+    }
 
     /// <summary>The first of this fixture's ports.</summary>
     public int Port => (_ports ??= new PortRange()).First;
 
-    /// <summary>
-    /// Makes and starts a cluster. Its watchdogs are off: they go by the time of the day, and would start a replica
-    /// that a test has killed.
-    /// </summary>
+    /// <summary>Makes and starts a cluster.</summary>
     public ClusterFixture Start(params string[] initOptions)
     {
         Init(initOptions);
-        SetWatchdog(0);
         Bfs("cluster", "start").Succeeded();
         return this;
     }
 
-    /// <summary>Before the cluster is started.</summary>
-    /// <param name="seconds">T_w; 0: never.</param>
-    public void SetWatchdog(int seconds) =>
-        ClusterFile.Write(Files.ClusterFile, ClusterFile.Read(Files.ClusterFile) with { WatchdogSeconds = seconds });
+    /// <summary>Changes cluster.json, for the next start.</summary>
+    public void Configure(Func<ClusterConfig, ClusterConfig> change) =>
+        ClusterFile.Write(Files.ClusterFile, change(Config));
 
     /// <summary>Mounts a drive on a new directory.</summary>
     public string Mount(string name = "drive", params string[] options)
@@ -92,7 +102,13 @@ internal sealed class ClusterFixture : IDisposable
         return mountPoint;
     }
 
-    public CommandResult Bfs(params string[] arguments) => Run("dotnet", [Program, .. arguments]);
+    public CommandResult Bfs(params string[] arguments)
+    {
+        bool needsEnvironment = Variables.Count > 0 || (TakesFaults && arguments.Contains("start"));
+        return RunsCommandsInProcess && !needsEnvironment && InProcessCommand.CanRun(arguments)
+            ? InProcessCommand.Run(Home, arguments, CommandMillis)
+            : Run("dotnet", [Program, .. arguments]);
+    }
 
     public CommandResult MountScript(params string[] arguments) => Script("mount.sh", arguments);
 
@@ -107,8 +123,12 @@ internal sealed class ClusterFixture : IDisposable
         Run("bash", ["-c", $"set -euo pipefail; exec 2>&1; cd '{directory}'\n{script}"]).Succeeded().Output;
 
     /// <summary>The answer of "bfs status --json", without rates or a probe: tests ask again and again.</summary>
-    public JsonElement Status() => JsonDocument.Parse(StatusJson.Write(StatusSample.TakeWithoutProbe(Files,
-        ClusterFile.Read(Files.ClusterFile), null, TimeSpan.Zero))).RootElement;
+    public JsonElement Status() => JsonDocument.Parse(
+        StatusJson.Write(StatusSample.TakeWithoutProbe(Files, Config, null, TimeSpan.Zero))).RootElement;
+
+    public JsonElement[] Replicas() => [.. Status().GetProperty("replicas").EnumerateArray()];
+
+    public void AwaitCaughtUp() => Bfs("status", "--wait", "120").Succeeded();
 
     /// <summary>
     /// Works on a drive until a new checkpoint is stable at all replicas, with the same digest. Each sync waits, so
@@ -128,7 +148,7 @@ internal sealed class ClusterFixture : IDisposable
 
     /// <returns>Of each replica; -1 for one that does not answer.</returns>
     private List<(long Seq, string? Digest)> StableCheckpoints() =>
-        [.. Status().GetProperty("replicas").EnumerateArray().Select(r => r.GetProperty("reachable").GetBoolean()
+        [.. Replicas().Select(r => r.GetProperty("reachable").GetBoolean()
             ? (r.GetProperty("stableCheckpoint").GetInt64(), r.GetProperty("stableDigest").GetString())
             : (-1, null))];
 
@@ -138,8 +158,9 @@ internal sealed class ClusterFixture : IDisposable
         var watch = Stopwatch.StartNew();
         while (!condition())
         {
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), "it never came");
-            Thread.Sleep(50);
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), "the condition was never met");
+            // Many conditions ask all replicas, which takes processor time from what is awaited.
+            Thread.Sleep(Math.Clamp((int)watch.ElapsedMilliseconds / 4, 10, 250));
         }
     }
 
@@ -180,18 +201,15 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>Starts a command without waiting for it.</summary>
     public Process Launch(string program, params string[] arguments)
     {
-        var start = new ProcessStartInfo(program)
+        var start = new ProcessStartInfo(program, arguments)
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
             WorkingDirectory = "/"
         };
-        foreach (string argument in arguments)
-        {
-            start.ArgumentList.Add(argument);
-        }
         start.Environment["BFS_HOME"] = Home;
-        // Most clusters live for seconds, a quarter of which went into optimising methods that are seldom called.
+        start.Environment.Remove(InProcessCommand.ReplicaVariable);
+        // Most processes live for seconds, a quarter of which went into optimising methods that are seldom called.
         start.Environment["DOTNET_TC_CallCountThreshold"] = "0x800";
         foreach ((string name, string value) in Variables)
         {
@@ -206,6 +224,9 @@ internal sealed class ClusterFixture : IDisposable
 
     /// <summary>Whatever runs for the cluster, in the order in which it can be killed.</summary>
     public List<int> Processes() => Processes(Files);
+
+    /// <summary>Ends all of them as a crash would.</summary>
+    public void KillAll() => Processes().ForEach(Kill);
 
     public void UnmountAll()
     {

@@ -1,0 +1,18 @@
+using System.Runtime.CompilerServices;
+
+namespace BfsTests.Mounted;
+
+/// <summary>For all processes that these tests start.</summary>
+internal static class RuntimeSettings
+{
+    /// <summary>
+    /// Replicas and relays are compiled ahead and live for seconds. Compiling their busy methods again would take a
+    /// third of a cluster's processor time, so that is put off for hours.
+    /// </summary>
+    [ModuleInitializer]
+    internal static void Apply()
+    {
+        Environment.SetEnvironmentVariable("DOTNET_TC_CallCountingDelayMs", "0x1000000");
+        Environment.SetEnvironmentVariable("DOTNET_ThreadPool_UnfairSemaphoreSpinLimit", "0");
+    }
+}
