@@ -57,7 +57,7 @@ public sealed class Relay : IDisposable
             HasVersion8 = () => cluster is { HasVersion8: true },
             CarriesBulk = () => cluster?.CarriesBulk == true,
         };
-        _stack = new MountStack(invoker, files, () => loop.Now.MonotonicMicros, loop.AddTimer,
+        _stack = new MountStack(ReleasedInvoker.Of(invoker), files, () => loop.Now.MonotonicMicros, loop.AddTimer,
             line => Warn?.Invoke(line));
         if (cluster is not null)
         {
@@ -111,9 +111,11 @@ public sealed class Relay : IDisposable
         {
             _loop.RunOnce();
         }
-        return new MountResult(error.Length > 0 || _front.IsUsable ? error
-            : _front.Failure.Length > 0 ? _front.Failure
-            : "the drive was unmounted before it could be used");
+        if (error.Length > 0 || _front.IsUsable)
+        {
+            return new MountResult(error);
+        }
+        return new(_front.Failure.Length > 0 ? _front.Failure : "the drive was unmounted before it could be used");
     }
 
     /// <summary>For a drive of a cluster, between <see cref="Mount"/> and <see cref="Run"/>.</summary>

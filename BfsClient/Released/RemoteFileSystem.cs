@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
@@ -26,7 +27,7 @@ public sealed class RemoteFileSystem : IFileOperations
             RoundTripMicros = () => RoundTripMicros(),
             HasDelegation = () => IsAlone(),
         };
-        _stack = new MountStack(invoker, stack, nowMicros, after, warn: _ => { });
+        _stack = new MountStack(ReleasedInvoker.Of(invoker), stack, nowMicros, after, warn: _ => { });
         _files = _stack.Files;
         EventPump.Drain(_files.Events.StaleAttributes, file => AttributesOutdated?.Invoke(file));
         EventPump.Drain(_files.Events.LostLocks, file => LocksLost?.Invoke(file));

@@ -20,6 +20,16 @@ internal sealed class Signal : IValueTaskSource
     /// <summary>To be awaited exactly once.</summary>
     public ValueTask Task => new(this, _source.Version);
 
+    /// <summary>Waits for a time.</summary>
+    /// <param name="after">Runs an action after a delay.</param>
+    public static ValueTask After(Action<TimeSpan, Action> after, TimeSpan time)
+    {
+        Signal signal = Rent();
+        ValueTask passed = signal.Task;
+        after(time, signal.Set);
+        return passed;
+    }
+
     public void Set() => _source.SetResult(true);
 
     /// <summary>The waiter gets an exception instead.</summary>

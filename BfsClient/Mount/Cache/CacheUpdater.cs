@@ -164,7 +164,10 @@ internal sealed class CacheUpdater(ClientCache cache)
         ChangeTime time = isLeased ? ChangeTime.Of(result.First) : default;
         if (result.Unlinked != default)
         {
-            _ = result.IsOrphaned && _orphans.Add(result.Unlinked);
+            if (result.IsOrphaned)
+            {
+                _orphans.Add(result.Unlinked);
+            }
             UpdateLinks(result.Unlinked, links: -1, time);
         }
         switch (mutation)
@@ -188,7 +191,7 @@ internal sealed class CacheUpdater(ClientCache cache)
                 break;
             case SetAttrMutation { Reshapes: true } when result.First.SizeBytes == 0
                 && pending.First is { MutationsInFlight: 0, Data: null }:
-                cache.StoreData(pending.First, result.First, isLeased ? pending.Stamp : pending.Stamp.WithoutLease, []);
+                cache.StoreData(pending.First, result.First, pending.Stamp.ForReply(isLeased), []);
                 break;
             case OpaqueMutation { Op: FileOp.ReleaseOrphan }:
                 _orphans.Remove(mutation.File);
@@ -202,11 +205,11 @@ internal sealed class CacheUpdater(ClientCache cache)
     private void StoreCreated(Mutation mutation, in PendingMutation pending, bool isLeased)
     {
         FileAttributes created = mutation.Result.Created;
-        CacheStamp stamp = isLeased ? pending.Stamp : pending.Stamp.WithoutLease;
+        CacheStamp stamp = pending.Stamp.ForReply(isLeased);
         // Added even without a lease, as it is about to be used.
         CachedInode inode = _inodes.GetOrAdd(created.Handle);
-        inode.FoundIn = mutation.File;
-        inode.LastName = mutation is CreateMutation create ? (create.File, create.Name) : null;
+        inode.NoteFoundIn(mutation.File);
+        inode.NoteName(mutation.File, (mutation as CreateMutation)?.Name);
         if (inode.MutationsInFlight > 0 || _inodes.LastMutationOf(created.Handle) > stamp.Mutation
             || !inode.Store(created, stamp))
         {
@@ -278,7 +281,13 @@ internal sealed class CacheUpdater(ClientCache cache)
         _inodes.InvalidateAll();
         // Each keeps its own stamp, which has no lease if the result had none.
         long number = _inodes.LastMutation;
-        _ = hasFirst && pending.First.Store(first, pending.First.Stamp with { Mutation = number });
-        _ = hasSecond && pending.Second!.Store(second, pending.Second.Stamp with { Mutation = number });
+        if (hasFirst)
+        {
+            pending.First.Store(first, pending.First.Stamp with { Mutation = number });
+        }
+        if (hasSecond)
+        {
+            pending.Second!.Store(second, pending.Second.Stamp with { Mutation = number });
+        }
     }
 }

@@ -27,26 +27,26 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     // Replies to requests up to this one are valid only under a lease.
     private long _revalidatedSerial;
 
+    // The number of the partial delegation that holds or held it, negative if it was recalled; 0: none.
+    private long _heldUnder;
+
     // Null unless mutations are in flight: there are many inodes, and few change.
     private Result? _result;
 
     public FileHandle Handle { get; } = handle;
 
     /// <summary>The directory that listed it last, and its key there; null if unknown.</summary>
-    public CachedInode? Directory { get; set; }
-    public ulong Key { get; set; }
+    public CachedInode? Directory { get; private set; }
+    public ulong Key { get; private set; }
 
     /// <summary>The directory in which it was last found or created; zero if unknown. Only a hint.</summary>
-    public FileHandle FoundIn { get; set; }
+    public FileHandle FoundIn { get; private set; }
 
     /// <summary>The name by which it was last found or created, even without a lease. Only for the log.</summary>
-    public (FileHandle Directory, byte[] Name)? LastName { get; set; }
+    public (FileHandle Directory, byte[] Name)? LastName { get; private set; }
 
     /// <summary>When a program last began to list it.</summary>
-    public long ListedMicros { get; set; } = long.MinValue / 2;
-
-    /// <summary>The number of the partial delegation that holds or held it, negative if recalled; 0: none.</summary>
-    public long HeldUnder { get; set; }
+    public long ListedMicros { get; private set; } = long.MinValue / 2;
 
     /// <summary>It is open or dirty here, and so cannot be evicted.</summary>
     public bool IsInUse { get; private set; }
@@ -72,12 +72,12 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         && !(_dentries is not null && _dentriesStamp.Mutation >= validity.InvalidatedAt);
 
     /// <summary>Null unless its data is cached.</summary>
-    public CachedData? Data { get; set; }
+    public CachedData? Data { get; private set; }
 
-    public CachedHoles? Holes { get; set; }
+    public CachedHoles? Holes { get; private set; }
 
     /// <summary>A symbolic link's target; null unless cached.</summary>
-    public byte[]? Target { get; set; }
+    public byte[]? Target { get; private set; }
 
     /// <summary>The last attributes received, valid or not.</summary>
     public ref readonly FileAttributes Last => ref _attributes;
@@ -138,8 +138,10 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// </summary>
     public DentryCache? DentriesAfterMutation()
     {
-        _dentries = MutationsInFlight == 1 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp)
-            ? _dentries : null;
+        if (MutationsInFlight != 1 || (_dentries is not null && !validity.IsLeased(Handle, _dentriesStamp)))
+        {
+            _dentries = null;
+        }
         return _dentries;
     }
 
@@ -242,6 +244,30 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>Records a local mutation that the replicas do not have yet.</summary>
     public void Touch(long mutation) => (LastMutation, WasMutatedLocally) = (mutation, true);
 
+    public void NoteFoundIn(FileHandle directory) => FoundIn = directory;
+
+    public void NoteName(FileHandle directory, byte[]? name) => LastName = name is null ? null : (directory, name);
+
+    public void NoteListedIn(CachedInode parent, ulong key) => (Directory, Key, FoundIn) = (parent, key, parent.Handle);
+
+    public void NoteListingBegun() => ListedMicros = validity.NowMicros;
+
+    public void Hold(long delegation) => _heldUnder = delegation;
+
+    public void Recall(long delegation) => _heldUnder = -delegation;
+
+    public bool IsHeldUnder(long delegation) => _heldUnder == delegation;
+
+    public bool WasRecalledFrom(long delegation) => _heldUnder == -delegation;
+
+    public void Attach(CachedData data) => Data = data;
+
+    public void DetachData() => Data = null;
+
+    public void StoreHoles(CachedHoles? holes) => Holes = holes;
+
+    public void StoreTarget(byte[] target) => Target = target;
+
     public void Pin() => IsInUse = true;
 
     public void Unpin() => IsInUse = false;
@@ -278,7 +304,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     {
         LastMutation = mutation;
         Result result = _result!;
-        result.Stamp = isLeased ? result.Stamp : result.Stamp.WithoutLease;
+        result.Stamp = result.Stamp.ForReply(isLeased);
         if (attributes is not { } cached)
         {
             result.IsComplete = false;

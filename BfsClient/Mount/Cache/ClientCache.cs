@@ -66,7 +66,10 @@ internal sealed class ClientCache
         bool isHit = Access.IsAccepted(cred.Uid) && Inodes.Find(handle) is { } inode
             && (inode.IsInUse || inode.WasMutatedLocally
                 ? inode.TryGetValid(out attributes) : inode.TryGetLeased(out attributes));
-        Hits += isHit ? 1 : 0;
+        if (isHit)
+        {
+            Hits++;
+        }
         return isHit;
     }
 
@@ -111,14 +114,17 @@ internal sealed class ClientCache
     {
         target = Access.IsAccepted(cred.Uid) && Inodes.Find(link) is { Target: { } cached } inode
             && inode.TryGetLeased(out _) ? cached : null;
-        Hits += target is null ? 0 : 1;
+        if (target is not null)
+        {
+            Hits++;
+        }
         return target is not null;
     }
 
     public void StoreTarget(in Credentials cred, FileHandle link, byte[] target)
     {
         Access.NoteAccepted(cred.Uid);
-        Inodes.GetOrAdd(link).Target = target;
+        Inodes.GetOrAdd(link).StoreTarget(target);
     }
 
     /// <param name="withContent">A small file is a hit only if its data is cached too.</param>

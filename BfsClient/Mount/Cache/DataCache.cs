@@ -32,7 +32,7 @@ internal sealed class DataCache(long maxBytes)
         Invalidate(inode);
         var cached = new CachedData(inode, ctimeNanos, stamp, isNew: data.Length == 0);
         cached.LruNode = _lru.AddLast(cached);
-        inode.Data = cached;
+        inode.Attach(cached);
         if (Reserve(cached, data.Length))
         {
             cached.Write(0, data);
@@ -81,7 +81,7 @@ internal sealed class DataCache(long maxBytes)
             _lru.Remove(cached.LruNode!);
             _bytes -= cached.CapacityBytes;
             cached.Release();
-            inode.Data = null;
+            inode.DetachData();
         }
     }
 

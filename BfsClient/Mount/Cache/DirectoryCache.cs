@@ -41,7 +41,7 @@ internal sealed class DirectoryCache(ClientCache cache)
         _access.NoteAccepted(cred.Uid);
         if (handle != default && !IsDots(name))
         {
-            _inodes.GetOrAdd(handle).LastName = (directory, name);
+            _inodes.GetOrAdd(handle).NoteName(directory, name);
         }
         if (!IsDots(name) && DirectoryToFill(directory, stamp) is { } parent)
         {
@@ -49,7 +49,7 @@ internal sealed class DirectoryCache(ClientCache cache)
             parent.Grant(cred, AccessMask.Execute);
             if (handle != default)
             {
-                _inodes.GetOrAdd(handle).FoundIn = directory;
+                _inodes.GetOrAdd(handle).NoteFoundIn(directory);
             }
         }
     }
@@ -115,11 +115,12 @@ internal sealed class DirectoryCache(ClientCache cache)
             {
                 dentries.Set(entry.Name, entry.Attributes.Handle);
                 _inodes.NoteListed();
-                CachedInode child = _inodes.GetOrAdd(entry.Attributes.Handle);
-                (child.Directory, child.Key, child.FoundIn) = (parent, NameHash.KeyOf(entry.Name), directory);
+                _inodes.GetOrAdd(entry.Attributes.Handle).NoteListedIn(parent, NameHash.KeyOf(entry.Name));
             }
-            dentries.CompleteBelow = isContiguous && entry.Next > 2
-                ? Math.Max(dentries.CompleteBelow, entry.Next) : dentries.CompleteBelow;
+            if (isContiguous && entry.Next > 2)
+            {
+                dentries.CompleteBelow = Math.Max(dentries.CompleteBelow, entry.Next);
+            }
         }
         parent.Grant(cred, AccessMask.Read);
     }
@@ -150,8 +151,11 @@ internal sealed class DirectoryCache(ClientCache cache)
             return null;
         }
         bool isLarge = hasSize && attributes.Names > DentryCache.MaxListedAtOnce;
-        return isLarge && (dentries.Misses % DentryCache.MissesPerPage != 0 || attributes.Names > _inodes.MaxDentries)
-            ? null : isEvicted ? NameHash.KeyOf(name) : dentries.CompleteBelow;
+        if (isLarge && (dentries.Misses % DentryCache.MissesPerPage != 0 || attributes.Names > _inodes.MaxDentries))
+        {
+            return null;
+        }
+        return isEvicted ? NameHash.KeyOf(name) : dentries.CompleteBelow;
     }
 
     private static bool IsDots(ReadOnlySpan<byte> name) => name.SequenceEqual(s_self) || name.SequenceEqual(s_parent);

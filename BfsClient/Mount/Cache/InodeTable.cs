@@ -49,6 +49,13 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
     public long LastMutationOf(FileHandle handle) =>
         Math.Max(validity.InvalidatedAt, Find(handle)?.LastMutation ?? _evictedAt);
 
+    /// <summary>What a name leads to by a directory's leased dentries; zero if it is known to be missing.</summary>
+    public bool TryFindName(FileHandle directory, ReadOnlySpan<byte> name, out FileHandle file)
+    {
+        file = default;
+        return Find(directory)?.Dentries is { } dentries && dentries.TryFind(name, out file);
+    }
+
     /// <inheritdoc cref="CachedInode.TryGetLeased"/>
     public bool TryGetLeased(FileHandle handle, out FileAttributes attributes)
     {

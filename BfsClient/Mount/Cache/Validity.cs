@@ -12,10 +12,10 @@ internal readonly record struct CacheStamp(long Lease, long Micros, long Mutatio
 {
     public const long NoLease = -1;
 
-    public static CacheStamp Never => default(CacheStamp).WithoutLease;
+    public static CacheStamp Never => default(CacheStamp).ForReply(isLeased: false);
 
-    /// <summary>For a reply that the lease does not cover.</summary>
-    public CacheStamp WithoutLease => this with { Lease = NoLease };
+    /// <summary>A request's stamp for its reply, which the lease may not cover.</summary>
+    public CacheStamp ForReply(bool isLeased) => isLeased ? this : this with { Lease = NoLease };
 
     /// <summary>For a reply that a later request has confirmed.</summary>
     public CacheStamp Max(in CacheStamp again) => new(Math.Max(Lease, again.Lease), Math.Max(Micros, again.Micros),

@@ -223,7 +223,10 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
 
     private void End(string failure)
     {
-        Failure = IsServing ? failure : Failure;
+        if (IsServing)
+        {
+            Failure = failure;
+        }
         IsServing = false;
     }
 

@@ -42,7 +42,10 @@ internal sealed class SleepWatch
     private void Look()
     {
         long now = _loop.Now.MonotonicMicros;
-        _wokeMicros = (now - _lastMicros) * 10 > Late * _beat.Ticks ? now : _wokeMicros;
+        if ((now - _lastMicros) * 10 > Late * _beat.Ticks)
+        {
+            _wokeMicros = now;
+        }
         _lastMicros = now;
     }
 }

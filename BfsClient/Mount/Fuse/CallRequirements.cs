@@ -24,10 +24,12 @@ internal readonly record struct Requirement(FileAttributes File, uint Access, bo
         const uint anyExecute = 0x49;
         bool isDirectory = FileRights.Of(file).IsDirectory;
         bool onlyReads = isDirectory ? (access & AccessMask.Write) == 0 : access == AccessMask.Read;
-        return new(file, access, PassesOwner: false,
-            onlyReads ? Capabilities.DacOverride | Capabilities.DacReadSearch
-            : isDirectory || (access & AccessMask.Execute) == 0 || (file.Mode & anyExecute) != 0
-                ? Capabilities.DacOverride : Capabilities.None);
+        if (onlyReads)
+        {
+            return new(file, access, PassesOwner: false, Capabilities.DacOverride | Capabilities.DacReadSearch);
+        }
+        bool mayOverride = isDirectory || (access & AccessMask.Execute) == 0 || (file.Mode & anyExecute) != 0;
+        return new(file, access, PassesOwner: false, mayOverride ? Capabilities.DacOverride : Capabilities.None);
     }
 }
 
@@ -72,7 +74,7 @@ internal sealed class CallRequirements(IVfsOperations files, FuseRequest request
     {
         FuseOpcode.Lookup => AccessMask.Execute,
         FuseOpcode.OpenDir => AccessMask.Read,
-        FuseOpcode.Open => FuseSession.AccessToOpen(new FuseReader(request.Arguments).Take<FuseOpenIn>().Flags),
+        FuseOpcode.Open => OpenFlagBits.AccessOf(new FuseReader(request.Arguments).Take<FuseOpenIn>().Flags),
         _ => ToChangeNames,
     };
 
@@ -86,7 +88,10 @@ internal sealed class CallRequirements(IVfsOperations files, FuseRequest request
             return true;
         }
         Outcome<FileAttributes> found = await files.LookupAsync(request.Caller, directory.Handle, name);
-        found = found.Failed ? found : await files.GetCurrentAttrAsync(request.Caller, found.Value.Handle);
+        if (!found.Failed)
+        {
+            found = await files.GetCurrentAttrAsync(request.Caller, found.Value.Handle);
+        }
         if (found.Failed)
         {
             MayHaveLostItsCause = true;
@@ -171,10 +176,13 @@ internal sealed class CallRequirements(IVfsOperations files, FuseRequest request
         }
         ReadOnlySpan<byte> name = reader.Name();
         bool isUsers = name.StartsWith("user."u8);
-        _all.Add(isUsers ? Requirement.ToAccess(file, reads ? AccessMask.Read : AccessMask.Write)
-            : name.StartsWith("system.posix_acl_"u8) ? Requirement.ToOwn(file)
-            : Requirement.ToHave(file,
-                name.SequenceEqual("security.capability"u8) ? Capabilities.Setfcap : Capabilities.SysAdmin));
+        _all.Add(name switch
+        {
+            _ when isUsers => Requirement.ToAccess(file, reads ? AccessMask.Read : AccessMask.Write),
+            _ when name.StartsWith("system.posix_acl_"u8) => Requirement.ToOwn(file),
+            _ when name.SequenceEqual("security.capability"u8) => Requirement.ToHave(file, Capabilities.Setfcap),
+            _ => Requirement.ToHave(file, Capabilities.SysAdmin),
+        });
         if (isUsers && !reads && FileRights.Of(file).IsDirectory && (file.Mode & Sticky) != 0)
         {
             _all.Add(Requirement.ToOwn(file));

@@ -43,9 +43,10 @@ internal static unsafe class FuseHelper
             string said = helper.StandardError.ReadToEnd().Trim();
             helper.WaitForExit();
             helper.Dispose();
-            error = descriptor >= 0 ? "" : said.Length == 0 ? $"{Program} gave no descriptor"
-                : said + (said.Contains(FuseMount.Device, StringComparison.Ordinal)
-                    ? "; bfs doctor says what to do" : "");
+            string hint =
+                said.Contains(FuseMount.Device, StringComparison.Ordinal) ? "; bfs doctor says what to do" : "";
+            string failure = said.Length == 0 ? $"{Program} gave no descriptor" : said + hint;
+            error = descriptor >= 0 ? "" : failure;
         }
         return descriptor;
     }

@@ -117,6 +117,8 @@ internal static class FuseConstants
     /// <summary>The newest minor version whose meaning this code knows.</summary>
     public const uint Minor = 39;
 
+    public const uint PermissionBits = 0xFFF;
+
     public const ulong RootId = 1;
 
     public const uint GetAttrHasHandle = 1 << 0;

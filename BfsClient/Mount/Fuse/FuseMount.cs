@@ -36,8 +36,9 @@ internal static class FuseMount
         bool done = Native.Mount(entry.Source, entry.MountPoint, entry.FileSystemType,
             FlagsOf(options) | Native.MountAgain, "") == 0;
         int code = Marshal.GetLastPInvokeError();
-        error = done ? "" : code == Native.EBUSY ? $"{entry.MountPoint} has files that are open for writing: close them"
+        string failure = code == Native.EBUSY ? $"{entry.MountPoint} has files that are open for writing: close them"
             : $"cannot remount {entry.MountPoint}: {Native.ErrorText(code)}";
+        error = done ? "" : failure;
         return done;
     }
 
@@ -55,9 +56,10 @@ internal static class FuseMount
         {
             bool done = Native.Unmount(mountPoint, lazy ? Native.UnmountDetach : 0) == 0;
             int code = Marshal.GetLastPInvokeError();
-            error = done ? "" : code == Native.EBUSY
+            string failure = code == Native.EBUSY
                 ? $"{mountPoint} is in use: close its files, or unmount lazily"
                 : $"cannot unmount {mountPoint}: {Native.ErrorText(code)}";
+            error = done ? "" : failure;
             return done;
         }
         return FuseHelper.Unmount(mountPoint, lazy, out error);
@@ -128,7 +130,10 @@ internal static class FuseMount
         string data = string.Create(CultureInfo.InvariantCulture,
             $"fd={descriptor},rootmode=40000,user_id={Native.EffectiveUser()},group_id={Native.EffectiveGroup()},"
             + $"default_permissions,max_read={FuseConstants.MaxTransferBytes}");
-        data += options.AllowOther ? ",allow_other" : "";
+        if (options.AllowOther)
+        {
+            data += ",allow_other";
+        }
         if (Native.Mount(options.Source, mountPoint, TypeName, FlagsOf(options), data) != 0)
         {
             error = $"cannot mount on {mountPoint}: {Native.ErrorText(Marshal.GetLastPInvokeError())}";

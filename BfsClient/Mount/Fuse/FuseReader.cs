@@ -1,16 +1,20 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Parses structures and names from an untrusted request. A short request makes <see cref="Ok"/> false.
+/// Parses structures and names from an untrusted request. It keeps the reason to refuse the request, if any:
+/// EINVAL if it is too short, else the error of the first requirement that it fails.
 /// </summary>
 internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
 {
     private ReadOnlySpan<byte> _rest = bytes;
 
-    public bool Ok { get; private set; } = true;
+    public Errno Error { get; private set; }
+
+    public readonly bool Ok => Error == Errno.Ok;
 
     public readonly int Remaining => _rest.Length;
 
@@ -19,7 +23,7 @@ internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
     {
         if (_rest.Length < Unsafe.SizeOf<T>())
         {
-            Ok = false;
+            Error = Errno.EINVAL;
             _rest = default;
             return default;
         }
@@ -34,7 +38,7 @@ internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
         int length = _rest.IndexOf((byte)0);
         if (length <= 0)
         {
-            Ok = false;
+            Error = Errno.EINVAL;
             _rest = default;
             return default;
         }
@@ -43,11 +47,27 @@ internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
         return name;
     }
 
+    /// <summary>The name of a directory entry.</summary>
+    public ReadOnlySpan<byte> FileName()
+    {
+        ReadOnlySpan<byte> name = Name();
+        Require(name.Length <= FileLimits.MaxNameBytes, Errno.ENAMETOOLONG);
+        return name;
+    }
+
+    public void Require(bool condition, Errno otherwise)
+    {
+        if (Ok && !condition)
+        {
+            Error = otherwise;
+        }
+    }
+
     public ReadOnlySpan<byte> Bytes(uint count)
     {
         if (count > (uint)_rest.Length)
         {
-            Ok = false;
+            Error = Errno.EINVAL;
             return default;
         }
         ReadOnlySpan<byte> taken = _rest[..(int)count];

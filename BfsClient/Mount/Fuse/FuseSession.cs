@@ -1,8 +1,6 @@
 using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
 using BfsClient.Fuse;
 using BfsClient.Mount.Async;
-using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
 using BfsCore;
@@ -10,55 +8,72 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
-/// <summary>Where replies go: the device, or a test.</summary>
-internal interface IFuseReplies
-{
-    /// <summary>One whole message. What the kernel no longer waits for is dropped.</summary>
-    void Send(ReadOnlySpan<byte> message);
-}
-
 /// <summary>
-/// Translates between the kernel's requests and file operations: parses a request, starts the operation, and replies
-/// when it is done. It runs in the event loop, with many requests in flight. This file receives and replies; the other
-/// parts handle one group of requests each.
+/// Receives the kernel's requests, and hands each to the class for its group, which parses it, starts the file
+/// operation and replies when that is done. It runs in the event loop, with many requests in flight.
 /// </summary>
-internal sealed partial class FuseSession
+internal sealed class FuseSession
 {
+    /// <summary>
+    /// The kernel features that the relay uses. Not READDIRPLUS_AUTO: listings bring attributes anyway, and with it "ls
+    /// -l" looked up most files one by one (100 000 files: 5.2 s instead of 1.5 s, while a plain "ls" gained 0.1 s).
+    /// </summary>
+    private const FuseInitFlags Wanted = FuseInitFlags.AsyncRead | FuseInitFlags.AtomicTruncate
+        | FuseInitFlags.ExportSupport | FuseInitFlags.PosixLocks | FuseInitFlags.FlockLocks | FuseInitFlags.BigWrites
+        | FuseInitFlags.AutoInvalidateData | FuseInitFlags.DoReadDirPlus | FuseInitFlags.AsyncDirectIo
+        | FuseInitFlags.ParallelDirOps | FuseInitFlags.AbortError | FuseInitFlags.MaxPages | FuseInitFlags.InitExt
+        | FuseInitFlags.HandleKillPrivV2 | FuseInitFlags.HasExpireOnly | FuseInitFlags.DirectIoAllowMmap
+        | FuseInitFlags.HasSyncFs;
+
+    /// <summary>With these the kernel reads the ACLs of files that the caller does not own.</summary>
+    private const FuseInitFlags WantedForAcls = FuseInitFlags.PosixAcl | FuseInitFlags.DontMask;
+
     private readonly FileOperations _files;
-    private readonly IFuseReplies _replies;
     private readonly FuseSessionOptions _options;
-    private readonly Func<uint, bool> _isKilled;
-    private readonly Action<Action> _later;
-    private readonly InodeNumbers _inodeNumbers;
+    private readonly BackgroundWork _work;
+    private readonly RequestTable _requests;
+    private readonly SignalWatch _signals;
+    private readonly PathResolver _paths;
+    private readonly CapabilityCheck _capabilities;
     private readonly KernelView _kernel = new();
-    private readonly KernelPages _pages;
     private readonly KernelDentries _dentries;
     private readonly KernelLinkCounts _linkCounts = new();
-    private readonly CopyUpDetector _copyUps = new();
-    private readonly Dictionary<ulong, FuseRequest> _active = [];
-    private readonly Stack<FuseRequest> _pool = new();
     private readonly HandleTable _handles = new();
-    private readonly ReadBuffers _readBuffers = new();
-    private readonly BackgroundWork _work;
-    private bool _hasReplied;
+    private readonly NameRequests _names;
+    private readonly AttributeRequests _attributes;
+    private readonly OpenRequests _opens;
+    private readonly DataRequests _data;
+    private readonly ListingRequests _listings;
+    private readonly LockRequests _locks;
+    private readonly XattrRequests _xattrs;
+    private readonly IoctlRequests _ioctls;
 
     /// <param name="isKilled">Whether a thread, by its number, is about to die of a signal.</param>
     /// <param name="later">Runs an action after about a second.</param>
     public FuseSession(FileOperations files, IFuseReplies replies, FuseSessionOptions options,
-        Func<uint, bool> isKilled,
-        Action<Action> later)
+        Func<uint, bool> isKilled, Action<Action> later)
     {
-        (_files, _replies, _options, _isKilled, _later) = (files, replies, options, isKilled, later);
-        _inodeNumbers = new InodeNumbers(options.Root.Handle);
-        _pages = new KernelPages(_kernel, (file, minSize) => InvalidatePages(file, minSize));
+        (_files, _options, _work) = (files, options, new BackgroundWork(Fail));
+        _requests = new RequestTable(replies, StartRetry, request => _paths!.NoteStale(request));
+        _signals = new SignalWatch(files, _requests, isKilled, thread => IsSignalled(thread), later);
         _dentries = new KernelDentries(files, options.EntryMicros);
-        EventPump.Drain(files.Events.StaleAttributes, InvalidateAttributes);
-        EventPump.Serve(files.Events.PageWriteBacks, _pages.DropAsync);
-        EventPump.Serve(files.Events.Invalidations, InvalidateCachesAsync);
-        _work = new BackgroundWork(Fail);
-        _retries = new StaleRetries(files.Unpin);
+        _paths = new PathResolver(files, options, _requests, _dentries, _linkCounts, later);
         _capabilities = new CapabilityCheck(files, _kernel.Rights, _dentries, options.ExtendedAttributes,
             caller => CapabilitiesOf(caller));
+        AttributeEncoder encoder = new(files, options, replies, _kernel, _linkCounts, _paths);
+        KernelPages pages = new(_kernel, (file, minSize) => InvalidatePages(file, minSize));
+        (CopyUpDetector copyUps, ReadBuffers buffers) = (new(), new());
+        _names = new NameRequests(files, _requests, _paths, encoder, _dentries, _linkCounts, buffers);
+        _attributes = new AttributeRequests(files, options, _requests, _paths, encoder, _kernel, _handles, copyUps);
+        _opens = new OpenRequests(files, options, _requests, _paths, encoder, _kernel, pages, _handles, copyUps);
+        _data = new DataRequests(files, options, _requests, _opens, _kernel, pages, _handles, buffers);
+        _listings = new ListingRequests(files, _requests, _paths, encoder, _handles, buffers);
+        _locks = new LockRequests(files, _requests, pages, _handles);
+        _xattrs = new XattrRequests(files, _requests, _kernel.Rights, copyUps, buffers);
+        _ioctls = new IoctlRequests(files, _requests);
+        EventPump.Drain(files.Events.StaleAttributes, encoder.InvalidateAttributes);
+        EventPump.Serve(files.Events.PageWriteBacks, pages.DropAsync);
+        EventPump.Serve(files.Events.Invalidations, pages.InvalidateAllAsync);
     }
 
     /// <summary>
@@ -73,6 +88,12 @@ internal sealed partial class FuseSession
     /// <summary>Called when the kernel offers to send its requests over io_uring.</summary>
     public Func<bool> AcceptsRings { get; init; } = () => false;
 
+    /// <summary>Whether a thread that waits for a reply has got a signal.</summary>
+    public Func<uint, bool> IsSignalled { get; init; } = _ => false;
+
+    /// <summary>Reads the capabilities of a thread that waits for a reply.</summary>
+    public Func<Caller, ProcessCapabilities> CapabilitiesOf { get; init; } = _ => ProcessCapabilities.None;
+
     /// <summary>Whether the kernel has offered to send SYNCFS.</summary>
     public bool ReceivesSyncFs { get; private set; }
 
@@ -80,29 +101,22 @@ internal sealed partial class FuseSession
     public int OpenFiles => _handles.Count;
 
     /// <summary>Requests without a reply yet.</summary>
-    public int ActiveRequests => _active.Count;
+    public int ActiveRequests => _requests.All.Count;
 
-    public CallCounters Counters { get; } = new();
+    public CallCounters Counters => _requests.Counters;
 
     /// <summary>The requests whose callers still wait.</summary>
-    public IEnumerable<PendingCall> Pending => _active.Values.Where(r => !r.Abandoned).Select(r => r.ToPending());
+    public IEnumerable<PendingCall> Pending => _requests.All.Where(r => !r.Abandoned).Select(r => r.ToPending());
 
-    /// <summary>
-    /// Whether a program may be about to call: none waits, or one has got its reply since the last check.
-    /// </summary>
-    public bool ExpectsCall()
-    {
-        bool expects = _hasReplied || _active.Count == 0;
-        _hasReplied = false;
-        return expects;
-    }
+    /// <inheritdoc cref="RequestTable.ExpectsCall"/>
+    public bool ExpectsCall() => _requests.ExpectsCall();
 
     /// <summary>One message from the device. Data that is too short or contradicts itself is refused.</summary>
     public void Receive(ReadOnlySpan<byte> message)
     {
         FuseReader reader = new(message);
         FuseInHeader header = reader.Take<FuseInHeader>();
-        if (!reader.Ok || header.Length != message.Length || _active.ContainsKey(header.Unique))
+        if (!reader.Ok || header.Length != message.Length || _requests.Find(header.Unique) is not null)
         {
             return;
         }
@@ -120,16 +134,11 @@ internal sealed partial class FuseSession
     /// <summary>A bug while serving one call: that call fails, unless it has its reply already.</summary>
     private void Fail(Exception failure, ulong unique)
     {
-        _active.TryGetValue(unique, out FuseRequest? request);
+        FuseRequest? request = _requests.Find(unique);
         _files.Cache.NoteFailure(request is null ? "after a call"
             : $"{request.Opcode} of inode {request.Node.Inode} fails with EIO", failure);
         _kernel.InvalidateAll();
-        // It is not pooled again: operations that it has started may still refer to it.
-        if (_active.Remove(unique) && !request!.Abandoned)
-        {
-            request.Abandoned = true;
-            SendHeader(request, Errno.EIO);
-        }
+        _requests.Discard(unique);
     }
 
     private void Serve(in FuseInHeader header, ReadOnlySpan<byte> arguments)
@@ -138,16 +147,22 @@ internal sealed partial class FuseSession
         switch (header.Opcode)
         {
             case FuseOpcode.Forget:
-                Forget(header.NodeId, ref reader);
+                ulong lookups = reader.Take<ulong>();
+                if (reader.Ok)
+                {
+                    Forget(header.NodeId, lookups);
+                }
                 return;
             case FuseOpcode.BatchForget:
                 ForgetMany(ref reader);
                 return;
             case FuseOpcode.Interrupt:
-                Interrupt(ref reader);
+                _signals.Interrupt(ref reader);
                 return;
         }
-        FuseRequest request = Begin(header);
+        _linkCounts.Heard(header.Pid);
+        FuseRequest request = _requests.Begin(header, _paths.Retries.HasFound(header.Pid, header.NodeId));
+        _signals.NoteArrival(request);
         if (header.Uid != 0 && IsCheckedByKernel(header.Opcode))
         {
             request.SaveForRetry(arguments);
@@ -160,82 +175,98 @@ internal sealed partial class FuseSession
         }
         else
         {
-            BfsAssert.That(handled.IsCompleted && _active.ContainsKey(request.Unique));
-            ReplyError(request, Errno.EINVAL);
+            BfsAssert.That(handled.IsCompleted && _requests.Find(request.Unique) == request);
+            _requests.ReplyError(request, reader.Error);
         }
     }
 
+    /// <summary>A handler starts nothing and does not reply if the reader has found a reason to refuse.</summary>
     private ValueTask Dispatch(FuseRequest request, FuseOpcode opcode, ref FuseReader reader) => opcode switch
     {
         FuseOpcode.Init => Init(request, ref reader),
-        FuseOpcode.Destroy => Done(request),
-        FuseOpcode.Lookup => Lookup(request, ref reader),
-        FuseOpcode.GetAttr => GetAttr(request, ref reader),
-        FuseOpcode.Statx => StatxAsync(request),
-        FuseOpcode.SetAttr => SetAttr(request, ref reader),
-        FuseOpcode.Readlink => ReadlinkAsync(request),
-        FuseOpcode.Symlink => Symlink(request, ref reader),
-        FuseOpcode.Mknod => Mknod(request, ref reader),
-        FuseOpcode.Mkdir => Mkdir(request, ref reader),
-        FuseOpcode.Unlink => Unlink(request, ref reader),
-        FuseOpcode.Rmdir => Rmdir(request, ref reader),
-        FuseOpcode.Rename => Rename(request, ref reader),
-        FuseOpcode.Rename2 => Rename2(request, ref reader),
-        FuseOpcode.Link => Link(request, ref reader),
-        FuseOpcode.Open => Open(request, ref reader),
-        FuseOpcode.Create => Create(request, ref reader),
-        FuseOpcode.TmpFile => TmpFile(request, ref reader),
-        FuseOpcode.Read => Read(request, ref reader),
-        FuseOpcode.Write => Write(request, ref reader),
-        FuseOpcode.Flush => Flush(request, ref reader),
-        FuseOpcode.Fsync => Fsync(request, ref reader),
-        FuseOpcode.FsyncDir => Fsync(request, ref reader),
-        FuseOpcode.SyncFs => ReplyStatusAsync(request, _files.SyncFsAsync()),
-        FuseOpcode.Release => Release(request, ref reader),
-        FuseOpcode.ReleaseDir => Release(request, ref reader),
-        FuseOpcode.OpenDir => OpenDir(request, ref reader),
-        FuseOpcode.ReadDir => ReadDir(request, plus: false, ref reader),
-        FuseOpcode.ReadDirPlus => ReadDir(request, plus: true, ref reader),
-        FuseOpcode.Statfs => StatfsAsync(request),
-        FuseOpcode.Access => Access(request, ref reader),
-        FuseOpcode.SetXattr when _options.ExtendedAttributes => SetXattr(request, ref reader),
-        FuseOpcode.GetXattr when _options.ExtendedAttributes => GetXattr(request, lists: false, ref reader),
-        FuseOpcode.ListXattr when _options.ExtendedAttributes => GetXattr(request, lists: true, ref reader),
-        FuseOpcode.RemoveXattr when _options.ExtendedAttributes => RemoveXattr(request, ref reader),
-        FuseOpcode.Fallocate => Fallocate(request, ref reader),
-        FuseOpcode.CopyFileRange => CopyFileRange(request, ref reader),
-        FuseOpcode.Lseek => Lseek(request, ref reader),
-        FuseOpcode.GetLock => GetLock(request, ref reader),
-        FuseOpcode.SetLock => SetLock(request, waits: false, ref reader),
-        FuseOpcode.SetLockWait => SetLock(request, waits: true, ref reader),
-        FuseOpcode.Ioctl => Ioctl(request, ref reader),
-        _ => Refuse(request, Errno.ENOSYS),
+        FuseOpcode.Destroy => _requests.Done(request),
+        FuseOpcode.Lookup => _names.Lookup(request, ref reader),
+        FuseOpcode.GetAttr => _attributes.GetAttr(request, ref reader),
+        FuseOpcode.Statx => _attributes.StatxAsync(request),
+        FuseOpcode.SetAttr => _attributes.SetAttr(request, ref reader),
+        FuseOpcode.Readlink => _names.ReadlinkAsync(request),
+        FuseOpcode.Symlink => _names.Symlink(request, ref reader),
+        FuseOpcode.Mknod => _names.Mknod(request, ref reader),
+        FuseOpcode.Mkdir => _names.Mkdir(request, ref reader),
+        FuseOpcode.Unlink => _names.Unlink(request, ref reader),
+        FuseOpcode.Rmdir => _names.Rmdir(request, ref reader),
+        FuseOpcode.Rename => _names.Rename(request, ref reader),
+        FuseOpcode.Rename2 => _names.Rename2(request, ref reader),
+        FuseOpcode.Link => _names.Link(request, ref reader),
+        FuseOpcode.Open => _opens.Open(request, ref reader),
+        FuseOpcode.Create => _opens.Create(request, ref reader),
+        FuseOpcode.TmpFile => _opens.TmpFile(request, ref reader),
+        FuseOpcode.Read => _data.Read(request, ref reader),
+        FuseOpcode.Write => _data.Write(request, ref reader),
+        FuseOpcode.Flush => _data.Flush(request, ref reader),
+        FuseOpcode.Fsync or FuseOpcode.FsyncDir => _data.Fsync(request, ref reader),
+        FuseOpcode.SyncFs => _requests.ReplyStatusAsync(request, _files.SyncFsAsync()),
+        FuseOpcode.Release or FuseOpcode.ReleaseDir => _opens.Release(request, ref reader),
+        FuseOpcode.OpenDir => _opens.OpenDir(request, ref reader),
+        FuseOpcode.ReadDir => _listings.ReadDir(request, plus: false, ref reader),
+        FuseOpcode.ReadDirPlus => _listings.ReadDir(request, plus: true, ref reader),
+        FuseOpcode.Statfs => _attributes.StatfsAsync(request),
+        FuseOpcode.Access => _attributes.Access(request, ref reader),
+        FuseOpcode.SetXattr when _options.ExtendedAttributes => _xattrs.SetXattr(request, ref reader),
+        FuseOpcode.GetXattr when _options.ExtendedAttributes => _xattrs.GetXattr(request, lists: false, ref reader),
+        FuseOpcode.ListXattr when _options.ExtendedAttributes => _xattrs.GetXattr(request, lists: true, ref reader),
+        FuseOpcode.RemoveXattr when _options.ExtendedAttributes => _xattrs.RemoveXattr(request, ref reader),
+        FuseOpcode.Fallocate => _data.Fallocate(request, ref reader),
+        FuseOpcode.CopyFileRange => _data.CopyFileRange(request, ref reader),
+        FuseOpcode.Lseek => _data.Lseek(request, ref reader),
+        FuseOpcode.GetLock => _locks.GetLock(request, ref reader),
+        FuseOpcode.SetLock => _locks.SetLock(request, waits: false, ref reader),
+        FuseOpcode.SetLockWait => _locks.SetLock(request, waits: true, ref reader),
+        FuseOpcode.Ioctl => _ioctls.Ioctl(request, ref reader),
+        _ => _requests.Refuse(request, Errno.ENOSYS),
     };
 
-    private FuseRequest Begin(in FuseInHeader header)
+    private ValueTask Init(FuseRequest request, ref FuseReader reader)
     {
-        if (!_pool.TryPop(out FuseRequest? request))
+        FuseInitIn init = reader.Take<FuseInitIn>();
+        ulong offered = init.Flags;
+        if ((offered & (ulong)FuseInitFlags.InitExt) != 0 && reader.Remaining >= sizeof(uint))
         {
-            request = new FuseRequest();
+            offered |= (ulong)reader.Take<uint>() << 32;
         }
-        _linkCounts.Heard(header.Pid);
-        request.Begin(header, _retries.HasFound(header.Pid, header.NodeId));
-        _active.Add(header.Unique, request);
-        request.MayBeSignalled = _missesSignals;
-        if (_missesSignals)
+        reader.Require(init.Major >= FuseConstants.Major, Errno.EPROTO);
+        if (!reader.Ok)
         {
-            ArmSignalPoll();
+            return default;
         }
-        return request;
-    }
-
-    private void Forget(ulong node, ref FuseReader reader)
-    {
-        ulong lookups = reader.Take<ulong>();
-        if (reader.Ok)
+        ulong agreed = offered & (ulong)(_options.ExtendedAttributes ? Wanted | WantedForAcls : Wanted);
+        _signals.MissesSignals = (offered & (ulong)FuseInitFlags.OverIoUring) != 0 && init.Major == FuseConstants.Major
+            && AcceptsRings();
+        if (_signals.MissesSignals)
         {
-            Forget(node, lookups);
+            agreed |= (ulong)FuseInitFlags.OverIoUring;
         }
+        _opens.AppendsUsePages = (agreed & (ulong)FuseInitFlags.DirectIoAllowMmap) == 0;
+        ReceivesSyncFs = (agreed & (ulong)FuseInitFlags.HasSyncFs) != 0;
+        FuseInitOut reply = new()
+        {
+            Major = FuseConstants.Major,
+            Minor = init.Major > FuseConstants.Major ? FuseConstants.Minor : Math.Min(init.Minor, FuseConstants.Minor),
+            MaxReadahead = Math.Min(init.MaxReadahead, (uint)_options.ReadaheadBytes),
+            Flags = (uint)agreed,
+            Flags2 = (uint)(agreed >> 32),
+            MaxBackground = 64,
+            CongestionThreshold = 48,
+            MaxWrite = FuseConstants.MaxTransferBytes,
+            MaxPages = (ushort)(FuseConstants.MaxTransferBytes / _options.PageBytes),
+            TimeGranularity = 1,
+        };
+        _requests.ReplyStruct(request, reply);
+        if (init.Major == FuseConstants.Major)
+        {
+            Started?.Invoke();
+        }
+        return default;
     }
 
     private void Forget(ulong node, ulong lookups)
@@ -260,78 +291,37 @@ internal sealed partial class FuseSession
         }
     }
 
-    private ValueTask Refuse(FuseRequest request, Errno error)
+    /// <summary>
+    /// Whether the kernel checks permissions before it sends this request (default_permissions); never for an ioctl.
+    /// </summary>
+    private static bool IsCheckedByKernel(FuseOpcode opcode) => opcode is FuseOpcode.Lookup or FuseOpcode.SetAttr
+        or FuseOpcode.Symlink or FuseOpcode.Mknod or FuseOpcode.Mkdir or FuseOpcode.Unlink or FuseOpcode.Rmdir
+        or FuseOpcode.Rename or FuseOpcode.Rename2 or FuseOpcode.Link or FuseOpcode.Open or FuseOpcode.OpenDir
+        or FuseOpcode.Create or FuseOpcode.TmpFile or FuseOpcode.SetXattr or FuseOpcode.GetXattr
+        or FuseOpcode.RemoveXattr;
+
+    /// <summary>
+    /// For callers with capabilities(7), such as the root of a user namespace or a backup program: a call that the
+    /// kernel has allowed and the replicas refuse is retried with capable credentials, if these are confirmed.
+    /// </summary>
+    private void StartRetry(FuseRequest request, Errno refusal)
     {
-        ReplyError(request, error);
-        return default;
+        // The retry may end at once, and the request be reused.
+        ulong unique = request.Unique;
+        _work.Start(RetryIfCapableAsync(request, refusal), unique);
     }
 
-    private ValueTask Done(FuseRequest request)
+    private async ValueTask RetryIfCapableAsync(FuseRequest request, Errno refusal)
     {
-        Reply(request, default);
-        return default;
-    }
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReplyStatusAsync(FuseRequest request, ValueTask<Errno> pending)
-    {
-        Errno error = await pending;
-        if (error == Errno.Ok)
+        request.BecomeCapable();
+        if (await _capabilities.AllowsAsync(request) && !request.Abandoned)
         {
-            Reply(request, default);
+            FuseReader reader = new(request.Arguments);
+            await Dispatch(request, request.Opcode, ref reader);
         }
         else
         {
-            ReplyError(request, error);
+            _requests.ReplyError(request, refusal);
         }
     }
-
-    private void ReplyStruct<T>(FuseRequest request, in T value)
-        where T : unmanaged =>
-        Reply(request, MemoryMarshal.AsBytes(new ReadOnlySpan<T>(in value)));
-
-    private void Reply(FuseRequest request, ReadOnlySpan<byte> payload)
-    {
-        Span<byte> message = request.Small.AsSpan(0, Unsafe.SizeOf<FuseOutHeader>() + payload.Length);
-        payload.CopyTo(message[Unsafe.SizeOf<FuseOutHeader>()..]);
-        ReplyMessage(request, message, Errno.Ok);
-    }
-
-    private void ReplyError(FuseRequest request, Errno error)
-    {
-        if (error is Errno.EACCES or Errno.EPERM && request.MayBeRetried)
-        {
-            ulong unique = request.Unique;
-            _work.Start(RetryIfCapableAsync(request, error), unique);
-            return;
-        }
-        error = error == Errno.ESTALE ? NoteStale(request) : error;
-        // The kernel takes -1 to -511.
-        Errno known = (int)error is > 0 and < 512 ? error : Errno.EIO;
-        ReplyMessage(request, request.Small.AsSpan(0, Unsafe.SizeOf<FuseOutHeader>()), known);
-    }
-
-    private void SendHeader(FuseRequest request, Errno error)
-    {
-        FuseOutHeader header = HeaderOf(request, Unsafe.SizeOf<FuseOutHeader>(), error);
-        _replies.Send(MemoryMarshal.AsBytes(new ReadOnlySpan<FuseOutHeader>(in header)));
-    }
-
-    /// <summary>Sends a message that has room for the header before its payload; the request is over.</summary>
-    private void ReplyMessage(FuseRequest request, Span<byte> message, Errno error)
-    {
-        BfsAssert.That(_active.Remove(request.Unique));
-        if (!request.Abandoned)
-        {
-            FuseOutHeader header = HeaderOf(request, message.Length, error);
-            MemoryMarshal.Write(message, in header);
-            _replies.Send(message);
-            _hasReplied = true;
-            Counters.Count(request, message, error);
-        }
-        _pool.Push(request);
-    }
-
-    private static FuseOutHeader HeaderOf(FuseRequest request, int length, Errno error) =>
-        new() { Length = (uint)length, Error = -(int)error, Unique = request.Unique };
 }

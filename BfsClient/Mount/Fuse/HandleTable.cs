@@ -1,3 +1,5 @@
+using BfsCore.FileProtocol;
+
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>Maps the kernel's file handles (fh) to open files.</summary>
@@ -22,6 +24,14 @@ internal sealed class HandleTable
     }
 
     public OpenFile? Find(ulong handle) => handle < (ulong)_files.Count ? _files[(int)handle] : null;
+
+    /// <summary>The file, which may be used only if the reader is still <see cref="FuseReader.Ok"/>.</summary>
+    public OpenFile Require(ulong handle, ref FuseReader reader)
+    {
+        OpenFile? file = Find(handle);
+        reader.Require(file is not null, Errno.EBADF);
+        return file!;
+    }
 
     public OpenFile? Remove(ulong handle)
     {

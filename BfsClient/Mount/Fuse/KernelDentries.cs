@@ -188,7 +188,10 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
         foreach (Task<Errno> check in entries.ConvertAll(entry => CheckAsync(caller, entry)))
         {
             Errno result = await check;
-            status = status == Errno.Ok ? result : status;
+            if (status == Errno.Ok)
+            {
+                status = result;
+            }
         }
         return status;
     }
@@ -240,7 +243,10 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
             return;
         }
         (entry.Place, entry.Expires) = (place, _now + _lifeTicks);
-        entry.CachedUntil = isCached ? entry.Expires : entry.CachedUntil;
+        if (isCached)
+        {
+            entry.CachedUntil = entry.Expires;
+        }
         (entry.Newer, entry.Older) = (null, Newest(node.Packed));
         entry.Older?.Newer = entry;
         _byNode[node.Packed] = _byPlace[key] = entry;

@@ -72,6 +72,28 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         }
     }
 
+    /// <summary>A request through a file shows that its open has returned, and dropped the pages if told to.</summary>
+    public void NoteOpenReturned(OpenFile file)
+    {
+        if (file.DropsPages)
+        {
+            file.DropsPages = false;
+            view.PagesDropped(file.Attributes);
+        }
+    }
+
+    /// <summary>
+    /// Writes were undone: these files' pages are invalidated now, and all others at their next open.
+    /// </summary>
+    public async ValueTask InvalidateAllAsync(FileHandle[] files)
+    {
+        view.InvalidateAll();
+        foreach (FileHandle file in files)
+        {
+            await DropAsync(file);
+        }
+    }
+
     public void BeginRead(FileHandle file) => _reads[file.Packed] = _reads.GetValueOrDefault(file.Packed) + 1;
 
     public void EndRead(FileHandle file)

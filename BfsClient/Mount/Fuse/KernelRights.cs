@@ -31,7 +31,10 @@ internal sealed class KernelRights
         FileRights rights = FileRights.Of(attributes);
         ref Entry entry =
             ref CollectionsMarshal.GetValueRefOrAddDefault(_entries, attributes.Handle.Packed, out bool exists);
-        entry.Ambiguous |= exists ? Differences(entry.Last, rights) : Ambiguous.None;
+        if (exists)
+        {
+            entry.Ambiguous |= Differences(entry.Last, rights);
+        }
         (entry.Last, entry.Lookups) = (rights, entry.Lookups + lookups);
     }
 
@@ -40,9 +43,18 @@ internal sealed class KernelRights
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
-            entry.Ambiguous &= ~(((mask & SetAttrMask.Mode) != 0 ? Ambiguous.Mode : 0)
-                | ((mask & SetAttrMask.Uid) != 0 ? Ambiguous.Uid : 0)
-                | ((mask & SetAttrMask.Gid) != 0 ? Ambiguous.Gid : 0));
+            if ((mask & SetAttrMask.Mode) != 0)
+            {
+                entry.Ambiguous &= ~Ambiguous.Mode;
+            }
+            if ((mask & SetAttrMask.Uid) != 0)
+            {
+                entry.Ambiguous &= ~Ambiguous.Uid;
+            }
+            if ((mask & SetAttrMask.Gid) != 0)
+            {
+                entry.Ambiguous &= ~Ambiguous.Gid;
+            }
             _entries[node] = entry;
         }
         if ((mask & SetAttrMask.Mode) != 0)
@@ -56,7 +68,10 @@ internal sealed class KernelRights
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
-            entry.Ambiguous |= entry.List is null || list.SequenceEqual(entry.List) ? 0 : Ambiguous.AccessList;
+            if (entry.List is not null && !list.SequenceEqual(entry.List))
+            {
+                entry.Ambiguous |= Ambiguous.AccessList;
+            }
             entry.List ??= list.ToArray();
             _entries[node] = entry;
         }

@@ -5,8 +5,7 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>A line of /proc/self/mountinfo.</summary>
 /// <param name="Flags">As "rw,nosuid".</param>
-internal sealed record MountEntry(string Device, string MountPoint, string Flags, string FileSystemType,
-    string Source);
+internal sealed record MountEntry(string Device, string MountPoint, string Flags, string FileSystemType, string Source);
 
 /// <summary>
 /// Reads the kernel's mount table. That touches no mounted file system: a relay must never wait for its own drive.
@@ -68,7 +67,10 @@ internal static class MountTable
                 && bytes.AsSpan(i + 1, 3).IndexOfAnyExceptInRange((byte)'0', (byte)'7') < 0;
             bytes[length] = escaped
                 ? (byte)(((bytes[i + 1] - '0') << 6) | ((bytes[i + 2] - '0') << 3) | (bytes[i + 3] - '0')) : bytes[i];
-            i += escaped ? 3 : 0;
+            if (escaped)
+            {
+                i += 3;
+            }
         }
         return Encoding.UTF8.GetString(bytes, 0, length);
     }

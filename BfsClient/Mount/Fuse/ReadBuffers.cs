@@ -21,9 +21,11 @@ internal sealed class ReadBuffers
     public byte[] Rent(int count)
     {
         int needed = count + Unsafe.SizeOf<FuseOutHeader>();
-        return needed <= SmallBytes ? ArrayPool<byte>.Shared.Rent(needed)
-            : _large.TryPop(out byte[]? buffer) ? buffer
-            : GC.AllocateUninitializedArray<byte>(LargeBytes);
+        if (needed <= SmallBytes)
+        {
+            return ArrayPool<byte>.Shared.Rent(needed);
+        }
+        return _large.TryPop(out byte[]? buffer) ? buffer : GC.AllocateUninitializedArray<byte>(LargeBytes);
     }
 
     public void Return(byte[] buffer)

@@ -78,7 +78,10 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         }
         call.Found.Add((file, target, pinned));
         call.Directory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory ? file.Handle.Packed : 0;
-        call.Age = thread == UnknownThread ? call.Age : 0;
+        if (thread != UnknownThread)
+        {
+            call.Age = 0;
+        }
     }
 
     /// <summary>The thread reads a symbolic link.</summary>

@@ -8,6 +8,10 @@ internal static class AccessMask
     public const uint Execute = 1;
 
     /// <summary>The permissions that an open with this mode needs.</summary>
-    public static uint Of(OpenMode mode) =>
-        (mode & OpenMode.ReadWrite) != 0 ? Read | Write : (mode & OpenMode.Write) != 0 ? Write : Read;
+    public static uint Of(OpenMode mode) => (mode & (OpenMode.ReadWrite | OpenMode.Write)) switch
+    {
+        0 => Read,
+        OpenMode.Write => Write,
+        _ => Read | Write,
+    };
 }

@@ -8,7 +8,7 @@ namespace BfsClient.Mount.Rpc;
 /// Fails every operation with EIO once the replicas have said that this mount is evicted. It sends nothing more, since
 /// the recovery from a rollback would begin a new session for programs that still believe in their locks.
 /// </summary>
-internal sealed class EvictionWatch(IInvoker inner) : IInvoker
+internal sealed class EvictionWatch(IRpcInvoker inner) : IRpcInvoker
 {
     private bool _isEvicted;
 
@@ -21,13 +21,13 @@ internal sealed class EvictionWatch(IInvoker inner) : IInvoker
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null)
+        CallToken? call = null, Delivery delivery = Delivery.Normal)
     {
         if (_isEvicted)
         {
             return new InvokeResult(Errno.EIO, 0);
         }
-        InvokeResult result = await inner.InvokeAsync(operation, readOnly, body, call);
+        InvokeResult result = await inner.InvokeAsync(operation, readOnly, body, call, delivery);
         if (result.Status != Errno.EEVICTED)
         {
             return result;

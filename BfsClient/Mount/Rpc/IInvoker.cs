@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.FileSystem;
@@ -19,22 +20,16 @@ public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool May
 public class CallToken
 {
     /// <summary>No caller waits for the operation, so the relay need not spin for its result.</summary>
-    public static readonly CallToken Background = new();
+    public static readonly CallToken Background = new() { StandsFor = Delivery.Background };
 
     /// <summary>The released name of <see cref="Background"/>.</summary>
     public static readonly CallToken Nobody = Background;
 
     /// <summary>The result comes when the operation and all before it are durable.</summary>
-    public static readonly CallToken Durable = new();
+    public static readonly CallToken Durable = new() { StandsFor = Delivery.Durable };
 
-    /// <summary>Durable, and sent only for that: any result will do, so it recalls no delegation.</summary>
-    internal static readonly CallToken Barrier = new();
-
-    /// <summary>A read that only saves later ones, so it recalls no delegation.</summary>
-    internal static readonly CallToken Speculative = new();
-
-    /// <summary>Takes the next free slot: a lease or a recall cannot wait for minutes of queued writes.</summary>
-    internal static readonly CallToken Priority = new();
+    /// <summary>Only the shared tokens of the released interface have one; the mount passes it separately.</summary>
+    internal Delivery StandsFor { get; init; }
 
     /// <summary>The caller has given up: operations that were not sent yet fail with EINTR.</summary>
     public bool Interrupted { get; set; }

@@ -25,6 +25,9 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     /// <summary>It is a bulk request, which no batch can carry, so it is never predicted or queued.</summary>
     public virtual bool IsBulk => false;
 
+    /// <summary>How it is sent, unless it goes in a batch.</summary>
+    public Delivery Delivery { get; set; }
+
     /// <summary>It has succeeded as a durable request, and all earlier mutations are durable with it.</summary>
     public bool IsDurable { get; set; }
 

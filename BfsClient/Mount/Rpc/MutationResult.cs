@@ -47,8 +47,13 @@ internal readonly record struct MutationResult(FileAttributes Created, FileHandl
     }
 
     /// <summary>The attributes of a file or directory that the mutation named; null if the result lacks them.</summary>
-    public FileAttributes? Of(FileHandle handle) =>
-        handle == default ? null : First.Handle == handle ? First : Second.Handle == handle ? Second : null;
+    public FileAttributes? Of(FileHandle handle) => handle switch
+    {
+        _ when handle == default => null,
+        _ when handle == First.Handle => First,
+        _ when handle == Second.Handle => Second,
+        _ => null,
+    };
 
     /// <summary>Compares all fields.</summary>
     public bool IsSameAs(in MutationResult other) =>

@@ -18,7 +18,7 @@ internal readonly record struct RawReply(Errno Status, byte[] Body)
         OpOf(operation) is not (FileOp.CreateSnapshot or FileOp.RestoreSnapshot);
 
     /// <summary>Refuses operations that would disturb a mount's session: its cache, locks or delegation.</summary>
-    public static async Task<RawReply> InvokeAsync(IInvoker invoker, byte[] operation, CallToken? call)
+    public static async Task<RawReply> InvokeAsync(IRpcInvoker invoker, byte[] operation, CallToken? call)
     {
         FileOp op = OpOf(operation);
         bool isRead = op is FileOp.GetSnapshots or FileOp.GetAttr or FileOp.Lookup or FileOp.Readdir or FileOp.Read
@@ -28,8 +28,9 @@ internal readonly record struct RawReply(Errno Status, byte[] Body)
             return new RawReply(Errno.EINVAL, []);
         }
         byte[] body = ArrayPool<byte>.Shared.Rent(Limits.MaxResultBytes);
-        InvokeResult result =
-            await invoker.InvokeAsync(operation, isRead, body, op == FileOp.Fsync ? CallToken.Barrier : call);
+        InvokeResult result = await (op == FileOp.Fsync
+            ? invoker.InvokeAsync(operation, isRead, body, call: null, Delivery.Durable | Delivery.NoRecall)
+            : invoker.InvokeAsync(operation, isRead, body, call));
         var reply = new RawReply(result.Status, body[..result.BodyBytes]);
         ArrayPool<byte>.Shared.Return(body);
         return reply;

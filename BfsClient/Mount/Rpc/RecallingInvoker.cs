@@ -11,8 +11,8 @@ namespace BfsClient.Mount.Rpc;
 /// <param name="self">The credentials of recalls.</param>
 /// <param name="nowMicros">A monotonic clock.</param>
 /// <param name="after">Runs an action after a delay.</param>
-internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Func<long> nowMicros,
-    Action<TimeSpan, Action> after) : IInvoker
+internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func<long> nowMicros,
+    Action<TimeSpan, Action> after) : IRpcInvoker
 {
     /// <summary>
     /// Longer than a holder may take. An operation that is still refused then loses the race against new grants, and
@@ -31,28 +31,31 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Func<lo
     private readonly List<Signal> _waiting = [];
     private int _retrying;
 
-    public int Outstanding => inner.Outstanding;
-
     public bool IsRecalling => _retrying > 0;
+
+    public int Outstanding => inner.Outstanding;
 
     public void CancelQueued(CallToken call) => inner.CancelQueued(call);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null)
+        CallToken? call = null, Delivery delivery = Delivery.Normal)
     {
-        InvokeResult result = await inner.InvokeAsync(operation, readOnly, body, call);
-        if (result.Status != Errno.EDELEGATED || call == CallToken.Barrier || call == CallToken.Speculative
-            || (readOnly && call == CallToken.Background))
+        InvokeResult result = await inner.InvokeAsync(operation, readOnly, body, call, delivery);
+        if (result.Status != Errno.EDELEGATED || (delivery & Delivery.NoRecall) != 0
+            || (readOnly && (delivery & Delivery.Background) != 0))
         {
             return result;
         }
         _retrying++;
         try
         {
-            // Only an ordered operation can recall the inodes that it needs.
-            result = readOnly ? await inner.InvokeAsync(operation, readOnly: false, body, call) : result;
-            return result.Status == Errno.EDELEGATED ? await RetryAsync(operation, body, call) : result;
+            if (readOnly)
+            {
+                // Only an ordered operation can recall the inodes that it needs.
+                result = await inner.InvokeAsync(operation, readOnly: false, body, call, delivery);
+            }
+            return result.Status == Errno.EDELEGATED ? await RetryAsync(operation, body, call, delivery) : result;
         }
         finally
         {
@@ -62,7 +65,8 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Func<lo
 
     private static TimeSpan Longer(TimeSpan backoff) => backoff < s_maxBackoff ? 2 * backoff : backoff;
 
-    private async ValueTask<InvokeResult> RetryAsync(ReadOnlyMemory<byte> operation, Memory<byte> body, CallToken? call)
+    private async ValueTask<InvokeResult> RetryAsync(ReadOnlyMemory<byte> operation, Memory<byte> body, CallToken? call,
+        Delivery delivery)
     {
         long begunMicros = nowMicros();
         TimeSpan backoff = s_minBackoff;
@@ -72,12 +76,12 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Func<lo
             Errno error = retries >= StarvedRetries && nowMicros() - begunMicros > StarvedMicros
                 ? await RecallAsync(_recallAll) : await RecallDriveAsync(call);
             InvokeResult result = error != Errno.Ok ? new InvokeResult(error, 0)
-                : await inner.InvokeAsync(operation, readOnly: false, body, call);
+                : await inner.InvokeAsync(operation, readOnly: false, body, call, delivery);
             if (result.Status != Errno.EDELEGATED)
             {
                 return result;
             }
-            await DelayAsync(backoff);
+            await Signal.After(after, backoff);
         }
     }
 
@@ -105,20 +109,13 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Func<lo
     {
         for (TimeSpan backoff = s_minBackoff; ; backoff = Longer(backoff))
         {
-            InvokeResult result = await inner.InvokeAsync(recall, readOnly: false, default, CallToken.Priority);
+            InvokeResult result =
+                await inner.InvokeAsync(recall, readOnly: false, default, call: null, Delivery.Priority);
             if (result.Status != Errno.EDELEGATED)
             {
                 return result.Status;
             }
-            await DelayAsync(backoff);
+            await Signal.After(after, backoff);
         }
-    }
-
-    private ValueTask DelayAsync(TimeSpan time)
-    {
-        var signal = Signal.Rent();
-        ValueTask passed = signal.Task;
-        after(time, signal.Set);
-        return passed;
     }
 }

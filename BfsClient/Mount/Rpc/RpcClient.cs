@@ -1,7 +1,7 @@
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>Sends the file protocol's operations, and pools the buffers that they are encoded in.</summary>
-internal sealed class RpcClient(IInvoker invoker) : IInvoker
+internal sealed class RpcClient(IRpcInvoker invoker) : IRpcInvoker
 {
     private readonly Stack<OpBuffer> _buffers = new();
 
@@ -12,7 +12,8 @@ internal sealed class RpcClient(IInvoker invoker) : IInvoker
     public void Return(OpBuffer buffer) => _buffers.Push(buffer);
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null) => invoker.InvokeAsync(operation, readOnly, body, call);
+        CallToken? call = null, Delivery delivery = Delivery.Normal) =>
+        invoker.InvokeAsync(operation, readOnly, body, call, delivery | (call?.StandsFor ?? Delivery.Normal));
 
     public void CancelQueued(CallToken call) => invoker.CancelQueued(call);
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Threading.Tasks.Sources;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
@@ -9,10 +10,10 @@ namespace BfsClient.FileSystem;
 
 /// <summary>
 /// Queue, slots and timeouts in front of a client that takes a bounded number of operations; the rest wait in FIFO
-/// order, behind those of <see cref="CallToken.Priority"/>. With a soft timeout, an operation without a timely result
+/// order, behind those that have priority. With a soft timeout, an operation without a timely result
 /// fails with EIO and its late result is ignored. Its slot stays busy until then, since the client never gives up.
 /// </summary>
-public abstract class SlotInvoker : IInvoker
+public abstract class SlotInvoker : IInvoker, IRpcInvoker
 {
     private readonly List<Slot> _slots = [];
     private readonly Stack<int> _freeSlots = new();
@@ -25,7 +26,7 @@ public abstract class SlotInvoker : IInvoker
     private long _timeoutMicros;
     private bool _timerSet;
     private bool _sendingQueued;
-    private int _notUrgent;
+    private int _urgent;
 
     /// <param name="timeoutMicros">After this an operation fails with EIO; 0: no timeout.</param>
     protected SlotInvoker(EventLoop loop, long timeoutMicros)
@@ -47,7 +48,7 @@ public abstract class SlotInvoker : IInvoker
     internal int DurableOutstanding => _slots.Count(slot => slot.Invocation?.Kind == RequestKind.Durable);
 
     /// <summary>A caller waits for a result that is due soon; durable operations take longer.</summary>
-    protected bool IsAwaited => Outstanding > _notUrgent;
+    protected bool IsAwaited => _urgent > 0;
 
     /// <summary>Sends an operation, or returns false if all slots are busy.</summary>
     protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
@@ -68,7 +69,11 @@ public abstract class SlotInvoker : IInvoker
         ReadOnlySpan<Digest> blocks) => TrySubmit(operation, kind, tag);
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null)
+        CallToken? call = null) =>
+        ((IRpcInvoker)this).InvokeAsync(operation, readOnly, body, call, call?.StandsFor ?? Delivery.Normal);
+
+    ValueTask<InvokeResult> IRpcInvoker.InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
+        CallToken? call, Delivery delivery)
     {
         if (call is { Interrupted: true })
         {
@@ -78,16 +83,19 @@ public abstract class SlotInvoker : IInvoker
         {
             invocation = new Invocation(this);
         }
-        ValueTask<InvokeResult> task = invocation.Begin(operation, readOnly, body, call);
+        ValueTask<InvokeResult> task = invocation.Begin(operation, readOnly, body, call, delivery);
         invocation.Hashing = BeginHashing(operation);
         Outstanding++;
-        _notUrgent += IsUrgent(call) ? 0 : 1;
+        if (invocation.IsUrgent)
+        {
+            _urgent++;
+        }
         if (_timeoutMicros > 0)
         {
             _deadlines.Enqueue(new Ticket(invocation, invocation.Generation, _nowMicros() + _timeoutMicros));
             SetTimer();
         }
-        Queue<Ticket> queue = call == CallToken.Priority ? _priorityQueue : _queue;
+        Queue<Ticket> queue = (delivery & Delivery.Priority) != 0 ? _priorityQueue : _queue;
         if (queue.Count + _priorityQueue.Count > 0 || !TrySend(invocation))
         {
             queue.Enqueue(new Ticket(invocation, invocation.Generation, 0));
@@ -140,10 +148,6 @@ public abstract class SlotInvoker : IInvoker
         }
         SetTimer();
     }
-
-    private static bool IsUrgent(CallToken? call) => call != CallToken.Background && !IsDurable(call);
-
-    private static bool IsDurable(CallToken? call) => call == CallToken.Durable || call == CallToken.Barrier;
 
     private static InvokeResult Read(ReadOnlySpan<byte> result, Memory<byte> body)
     {
@@ -200,7 +204,10 @@ public abstract class SlotInvoker : IInvoker
     private void Finish(Invocation invocation, InvokeResult result)
     {
         Outstanding--;
-        _notUrgent -= IsUrgent(invocation.Call) ? 0 : 1;
+        if (invocation.IsUrgent)
+        {
+            _urgent--;
+        }
         if (invocation.SlotIndex >= 0 && _slots[invocation.SlotIndex].Invocation == invocation)
         {
             _slots[invocation.SlotIndex] = new Slot(null) { Abandoned = true };
@@ -254,6 +261,7 @@ public abstract class SlotInvoker : IInvoker
         public ReadOnlyMemory<byte> Operation { get; private set; }
         public Memory<byte> Body { get; private set; }
         public RequestKind Kind { get; private set; }
+        public bool IsUrgent { get; private set; }
         public CallToken? Call { get; private set; }
         public Task<Digest[]>? Hashing { get; set; }
         public int SlotIndex { get; set; }
@@ -261,10 +269,12 @@ public abstract class SlotInvoker : IInvoker
         public bool Ended { get; private set; }
 
         public ValueTask<InvokeResult> Begin(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-            CallToken? call)
+            CallToken? call, Delivery delivery)
         {
             (Operation, Body, Call) = (operation, body, call);
-            Kind = readOnly ? RequestKind.ReadOnly : IsDurable(call) ? RequestKind.Durable : RequestKind.Ordered;
+            RequestKind ordered = (delivery & Delivery.Durable) != 0 ? RequestKind.Durable : RequestKind.Ordered;
+            Kind = readOnly ? RequestKind.ReadOnly : ordered;
+            IsUrgent = (delivery & (Delivery.Background | Delivery.Durable)) == 0;
             SlotIndex = -1;
             Generation++;
             Ended = false;

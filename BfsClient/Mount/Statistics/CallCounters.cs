@@ -62,12 +62,24 @@ internal sealed class CallCounters
         long micros = NowMicros - startMicros;
         ref Totals totals = ref _totals[(int)kind];
         totals.Calls++;
-        totals.Errors += hasFailed ? 1 : 0;
-        totals.Immediate += hasWaited ? 0 : 1;
+        if (hasFailed)
+        {
+            totals.Errors++;
+        }
+        if (!hasWaited)
+        {
+            totals.Immediate++;
+        }
         totals.SumMicros += micros;
         _buckets[((int)kind * Latencies.Buckets) + Latencies.BucketOf(micros)]++;
-        BytesRead += kind == CallKind.Read ? bytes : 0;
-        BytesWritten += kind == CallKind.Write ? bytes : 0;
+        if (kind == CallKind.Read)
+        {
+            BytesRead += bytes;
+        }
+        else if (kind == CallKind.Write)
+        {
+            BytesWritten += bytes;
+        }
     }
 
     public IReadOnlyList<OperationTotals> Copy() => [.. _totals.Select((totals, kind) =>

@@ -42,7 +42,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
 
     /// <summary>Lists from a cookie on, for a caller that has missed the cache.</summary>
     public async ValueTask<Errno> ListAsync(Credentials cred, FileHandle directory, ulong cookie, int maxBytes,
-        DirectoryPage page, CallToken? call)
+        DirectoryPage page, CallToken? call, Delivery delivery = Delivery.Normal)
     {
         if (cookie == 0)
         {
@@ -56,7 +56,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
                 return Errno.Ok;
             }
         }
-        return await FetchListingAsync(cred, directory, cookie, maxBytes, page, call);
+        return await FetchListingAsync(cred, directory, cookie, maxBytes, page, call, delivery);
     }
 
     private static void Decode(ReadOnlySpan<byte> listing, DirectoryPage page)
@@ -102,7 +102,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
         writer.Name(name);
         InvokeResult result =
             await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
-        stamp = result.IsLeased ? stamp : stamp.WithoutLease;
+        stamp = stamp.ForReply(result.IsLeased);
         WireReader body = buffer.Result(result);
         FileAttributes found = body.Attributes();
         bool isWellFormed = body.Ok;
@@ -123,7 +123,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
     private async ValueTask ListForLookupAsync(Credentials cred, FileHandle directory, ulong cookie)
     {
         Errno status = await ListAsync(cred, directory, cookie, FileLimits.MaxTransferBytes, new DirectoryPage(),
-            CallToken.Speculative);
+            call: null, Delivery.NoRecall);
         if (status != Errno.Ok)
         {
             _inodes.Find(directory)?.Dentries?.MayBeListed = false;
@@ -131,7 +131,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
     }
 
     private async ValueTask<Errno> FetchListingAsync(Credentials cred, FileHandle directory, ulong cookie, int maxBytes,
-        DirectoryPage page, CallToken? call)
+        DirectoryPage page, CallToken? call, Delivery delivery = Delivery.Normal)
     {
         long flushed = _inodes.LastMutation;
         if (!ordered.IsFlushedIn(directory))
@@ -148,10 +148,10 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
         writer.U64(cookie);
         writer.U32((uint)maxBytes);
         byte[] body = ArrayPool<byte>.Shared.Rent(maxBytes);
-        InvokeResult result =
-            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, body.AsMemory(0, maxBytes), call);
+        InvokeResult result = await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true,
+            body.AsMemory(0, maxBytes), call, delivery);
         rpc.Return(buffer);
-        page.Begin(cookie, result.IsLeased ? stamp : stamp.WithoutLease);
+        page.Begin(cookie, stamp.ForReply(result.IsLeased));
         if (result.Status == Errno.Ok)
         {
             Decode(body.AsSpan(0, result.BodyBytes), page);
@@ -175,7 +175,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
     private async ValueTask<Errno> PrefetchAsync(Credentials cred, FileHandle directory)
     {
         Errno status = await FetchListingAsync(cred, directory, 0, FileLimits.MaxTransferBytes, new DirectoryPage(),
-            CallToken.Background);
+            call: null, Delivery.Background);
         _inodes.Find(directory)?.Dentries?.WasPrefetched = true;
         return status;
     }

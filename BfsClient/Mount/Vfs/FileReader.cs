@@ -20,11 +20,15 @@ internal sealed class FileReader(MountStackOptions options, RpcClient rpc, Clien
     /// <summary>With shorter round trips, readahead saves less than its copy costs.</summary>
     private const long MinRoundTripMicros = 2_000;
 
-    public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call) =>
-        options.MayPrefetch && options.RoundTripMicros() >= MinRoundTripMicros
-            ? ReadWithReadaheadAsync(file, offset, destination, call)
-            : destination.Length <= PieceBytes ? ReadPieceAsync(file, offset, destination, call)
-            : ReadPiecesAsync(file, offset, destination, call);
+    public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
+    {
+        if (options.MayPrefetch && options.RoundTripMicros() >= MinRoundTripMicros)
+        {
+            return ReadWithReadaheadAsync(file, offset, destination, call);
+        }
+        return destination.Length <= PieceBytes
+            ? ReadPieceAsync(file, offset, destination, call) : ReadPiecesAsync(file, offset, destination, call);
+    }
 
     /// <summary>Requests all pieces at once; the first short one is the end of the file.</summary>
     public async ValueTask<Outcome<int>> ReadPiecesAsync(OpenFile file, ulong offset, Memory<byte> destination,
@@ -51,7 +55,10 @@ internal sealed class FileReader(MountStackOptions options, RpcClient rpc, Clien
                 continue;
             }
             error = piece.Error;
-            total += piece.Failed ? 0 : piece.Value;
+            if (!piece.Failed)
+            {
+                total += piece.Value;
+            }
             ended = piece.Failed || piece.Value < Math.Min(PieceBytes, destination.Length - (i * PieceBytes));
         }
         return error != Errno.Ok ? error : total;
@@ -87,8 +94,11 @@ internal sealed class FileReader(MountStackOptions options, RpcClient rpc, Clien
         }
         Outcome<int> last = await rest;
         window.End(destination.Length, begunMicros, nowMicros());
-        return outcome.Failed || outcome.Value < covered ? outcome
-            : last.Failed ? last : outcome.Value + last.Value;
+        if (outcome.Failed || outcome.Value < covered)
+        {
+            return outcome;
+        }
+        return last.Failed ? last : outcome.Value + last.Value;
     }
 
     private void FillWindow(OpenFile file)

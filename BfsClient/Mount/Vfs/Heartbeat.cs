@@ -124,6 +124,6 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
         {
             writer.Handle(FileHandle.Unpack(file));
         }
-        return rpc.ControlAsync(buffer.Written(writer), CallToken.Priority);
+        return rpc.ControlAsync(buffer.Written(writer), Delivery.Priority);
     }
 }

@@ -19,20 +19,26 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
 
     /// <summary>For a caller that has missed the cache.</summary>
     public ValueTask<Outcome<FileAttributes>> FetchAttributesAsync(in Credentials cred, FileHandle file,
-        CallToken? call) => FetchAttributesAsync(cred, file, call, isRetry: false);
+        CallToken? call) => FetchAttributesAsync(cred, file, call, Delivery.Normal, isRetry: false);
 
     /// <summary>
     /// Stores a reply's attributes and returns the newest. They are fetched once more if they may predate a mutation of
     /// this mount.
     /// </summary>
     public ValueTask<Outcome<FileAttributes>> ReconcileAsync(in Credentials cred, in FileAttributes reply,
-        in CacheStamp stamp, CallToken? call, bool isRetry = false)
+        in CacheStamp stamp, CallToken? call, Delivery delivery = Delivery.Normal, bool isRetry = false)
     {
         cache.StoreAttributes(reply, stamp);
-        return _inodes.LastMutationOf(reply.Handle) <= stamp.Mutation ? new(cache.Newest(reply))
-            : _inodes.Find(reply.Handle) is { } inode && inode.TryGetValid(out FileAttributes cached) ? new(cached)
-            : isRetry ? new(cache.Newest(reply))
-            : FetchAttributesAsync(cred, reply.Handle, call, isRetry: true);
+        if (_inodes.LastMutationOf(reply.Handle) <= stamp.Mutation)
+        {
+            return new(cache.Newest(reply));
+        }
+        if (_inodes.Find(reply.Handle) is { } inode && inode.TryGetValid(out FileAttributes cached))
+        {
+            return new(cached);
+        }
+        return isRetry
+            ? new(cache.Newest(reply)) : FetchAttributesAsync(cred, reply.Handle, call, delivery, isRetry: true);
     }
 
     /// <returns>The length of the target, bytes.</returns>
@@ -64,16 +70,19 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
     public ValueTask<Outcome<FileAttributes>> OpenAsync(in Credentials cred, FileHandle file, bool withContent,
         CallToken? call)
     {
-        ValueTask<Outcome<FileAttributes>> opened = cache.TryOpen(cred, file, withContent, out FileAttributes cached)
-            ? new(cached)
-            : withContent ? AwaitOrFetchFileAsync(cred, file, call) : FetchAttributesAsync(cred, file, call);
-        if (withContent && prefetcher.NoteOpened(cred, file) is { } wanted)
+        bool isCached = cache.TryOpen(cred, file, withContent, out FileAttributes cached);
+        if (!withContent)
+        {
+            return isCached ? new(cached) : FetchAttributesAsync(cred, file, call);
+        }
+        ValueTask<Outcome<FileAttributes>> opened = isCached ? new(cached) : AwaitOrFetchFileAsync(cred, file, call);
+        if (prefetcher.NoteOpened(cred, file) is { } wanted)
         {
             foreach (FileHandle next in wanted)
             {
                 if (prefetcher.TryBegin(next))
                 {
-                    prefetcher.Track(next, FetchFileAsync(cred, next, CallToken.Background));
+                    prefetcher.Track(next, FetchFileAsync(cred, next, call: null, Delivery.Background));
                 }
             }
         }
@@ -96,7 +105,7 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
     /// <param name="isRetry">An earlier reply predated a mutation of this mount.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<FileAttributes>> FetchAttributesAsync(Credentials cred, FileHandle file,
-        CallToken? call, bool isRetry)
+        CallToken? call, Delivery delivery, bool isRetry)
     {
         // Mutations from now on may not be at the replicas when they execute the request.
         long flushed = _inodes.LastMutation;
@@ -112,7 +121,7 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetAttr, cred, file);
         InvokeResult result =
-            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
+            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call, delivery);
         WireReader body = buffer.Result(result);
         FileAttributes attributes = body.Attributes();
         bool isWellFormed = body.Ok;
@@ -122,7 +131,7 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
             return result.Status != Errno.Ok ? result.Status : Errno.EIO;
         }
         cache.Access.NoteAccepted(cred.Uid);
-        return await ReconcileAsync(cred, attributes, result.IsLeased ? stamp : stamp.WithoutLease, call, isRetry);
+        return await ReconcileAsync(cred, attributes, stamp.ForReply(result.IsLeased), call, delivery, isRetry);
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -141,7 +150,8 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<FileAttributes>> FetchFileAsync(Credentials cred, FileHandle file, CallToken? call)
+    private async ValueTask<Outcome<FileAttributes>> FetchFileAsync(Credentials cred, FileHandle file, CallToken? call,
+        Delivery delivery = Delivery.Normal)
     {
         long flushed = _inodes.LastMutation;
         if (!ordered.IsFlushedFor(file))
@@ -157,13 +167,17 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
         WireWriter writer = buffer.Begin(FileOp.Open, cred, file);
         writer.U32(DataCache.MaxFileBytes);
         byte[] body = ArrayPool<byte>.Shared.Rent(s_openReplyBytes);
-        InvokeResult result = await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, body, call);
+        InvokeResult result =
+            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, body, call, delivery);
         rpc.Return(buffer);
-        stamp = result.IsLeased ? stamp : stamp.WithoutLease;
+        stamp = stamp.ForReply(result.IsLeased);
         bool isWellFormed =
             cache.StoreOpened(cred, body.AsSpan(0, result.BodyBytes), stamp, out FileAttributes attributes);
         ArrayPool<byte>.Shared.Return(body);
-        return result.Status != Errno.Ok ? result.Status
-            : isWellFormed ? await ReconcileAsync(cred, attributes, stamp, call) : Errno.EIO;
+        if (result.Status != Errno.Ok)
+        {
+            return result.Status;
+        }
+        return isWellFormed ? await ReconcileAsync(cred, attributes, stamp, call, delivery) : Errno.EIO;
     }
 }

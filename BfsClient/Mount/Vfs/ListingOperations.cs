@@ -21,7 +21,8 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
         }
         if (!directory.IsListed)
         {
-            (directory.IsListed, directory.Inode.Cached.ListedMicros) = (true, cache.Validity.NowMicros);
+            directory.IsListed = true;
+            directory.Inode.Cached.NoteListingBegun();
         }
         DirectoryPage page = directory.Page ??= new DirectoryPage();
         bool continues = page.Cookie == cookie && !page.IsAtEnd && (cookie != 0 || page.IsPrefetched);

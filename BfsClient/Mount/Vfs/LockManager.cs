@@ -70,8 +70,11 @@ internal sealed class LockManager
                 await UnlockAsync(inode, wanted with { Kind = LockKind.None });
                 continue;
             }
-            // A program that extends a lost record lock would act on what it read under it.
-            status = status != Errno.ELOCKLOST ? status : holds ? Errno.EIO : Errno.EAGAIN;
+            if (status == Errno.ELOCKLOST)
+            {
+                // A program that extends a lost record lock would act on what it read under it.
+                status = holds ? Errno.EIO : Errno.EAGAIN;
+            }
             if (status != Errno.EAGAIN || !waits)
             {
                 return status;
@@ -212,10 +215,13 @@ internal sealed class LockManager
         await locked.Requests.EnterAsync();
         try
         {
-            status = call is { Interrupted: true } ? Errno.EINTR
-                : locked.IsLost ? Errno.ELOCKLOST
-                : locked.Locks.FindConflict(wanted) is not null ? Errno.EAGAIN
-                : await AcquireAsync(inode, wanted, call);
+            status = locked switch
+            {
+                _ when call is { Interrupted: true } => Errno.EINTR,
+                { IsLost: true } => Errno.ELOCKLOST,
+                _ when locked.Locks.FindConflict(wanted) is not null => Errno.EAGAIN,
+                _ => await AcquireAsync(inode, wanted, call),
+            };
         }
         finally
         {

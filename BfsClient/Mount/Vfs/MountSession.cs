@@ -32,7 +32,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             OpBuffer buffer = rpc.Rent();
             WireWriter writer = buffer.Begin(FileOp.ReclaimOrphans, self);
             writer.U16(FileLimits.Rules);
-            status = await rpc.ControlAsync(buffer.Written(writer), call: null);
+            status = await rpc.ControlAsync(buffer.Written(writer), Delivery.Normal);
         }
         while (status == Errno.EAGAIN);
         syncer.NoteUnsynced(UnsyncedKind.Mounting, FileHandle.Root);

@@ -24,8 +24,8 @@ internal sealed class MountStack
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action on the loop's thread after a delay.</param>
     /// <param name="warn">Takes lines for the relay's log.</param>
-    public MountStack(IInvoker invoker, MountStackOptions options, Func<long> nowMicros, Action<TimeSpan, Action> after,
-        Action<string> warn)
+    public MountStack(IRpcInvoker invoker, MountStackOptions options, Func<long> nowMicros,
+        Action<TimeSpan, Action> after, Action<string> warn)
     {
         if (options.Snapshot is not null)
         {

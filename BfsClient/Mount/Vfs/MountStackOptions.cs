@@ -56,13 +56,13 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     public static MountStackOptions For(MountOptions mount, Caller self, ICacheLease? lease)
     {
         // A soft mount fails operations that may be executed later; a strict one must not rely on clocks.
-        lease = mount.Strict || mount.SoftTimeoutMillis > 0 ? null : lease;
+        bool usesLease = lease is not null && !mount.Strict && mount.SoftTimeoutMillis <= 0;
         return new MountStackOptions(mount.AttributeMillis * 1000, mount.Strict, self)
         {
             SyncsOnClose = mount.Synchronous,
             Snapshot = mount.Snapshot,
-            Lease = lease,
-            UsesDelegation = lease is not null && !mount.Synchronous,
+            Lease = usesLease ? lease : null,
+            UsesDelegation = usesLease && !mount.Synchronous,
         };
     }
 }

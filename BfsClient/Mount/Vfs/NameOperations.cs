@@ -45,10 +45,14 @@ internal sealed class NameOperations(MountStackOptions options, ClientCache cach
     }
 
     /// <summary>A wrong expectation costs one more operation, which releases the orphan.</summary>
-    private FilesInUse Spare(FileHandle parent, ReadOnlySpan<byte> name, FileHandle seen) => new(open.Handles,
-        !options.HasVersion8() ? null
-        : cache.Inodes.Find(parent)?.Dentries is { } dentries && dentries.TryFind(name, out FileHandle cached) ? cached
-        : seen);
+    private FilesInUse Spare(FileHandle parent, ReadOnlySpan<byte> name, FileHandle seen)
+    {
+        if (!options.HasVersion8())
+        {
+            return new(open.Handles, Expected: null);
+        }
+        return new(open.Handles, cache.Inodes.TryFindName(parent, name, out FileHandle cached) ? cached : seen);
+    }
 
     /// <summary>For mutations that may remove an inode's last name. It is an orphan while it is open here.</summary>
     private async ValueTask<Errno> UnlinkAsync(Mutation mutation, FilesInUse spared, CallToken? call)

@@ -84,7 +84,10 @@ internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles
                 next = entry.NextCookie;
                 open.Value.Page!.Step();
             }
-            error = error == Errno.Ok && next == cookie ? Errno.ENOENT : error;
+            if (error == Errno.Ok && next == cookie)
+            {
+                error = Errno.ENOENT;
+            }
         }
         files.Release(open.Value);
         return found is { } name ? name : error;

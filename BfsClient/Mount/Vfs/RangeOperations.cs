@@ -81,7 +81,10 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
             if (offset < end && outcome.Value.Blocks512 == blocks)
             {
                 Outcome<ulong> data = await seeks.SeekAtReplicasAsync(file, offset, SeekTarget.Data, call);
-                offset = data.Error == Errno.ENXIO ? end : data.Failed ? offset : data.Value;
+                if (data.Error is Errno.Ok or Errno.ENXIO)
+                {
+                    offset = data.Failed ? end : data.Value;
+                }
             }
         }
         return Errno.Ok;

@@ -39,7 +39,10 @@ internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, Attribu
             byte[] body = new byte[sizeof(ulong) + 1];
             InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, call);
             WireReader reader = new(body.AsSpan(0, result.BodyBytes));
-            offset = result.Status == Errno.Ok ? reader.U64() : offset;
+            if (result.Status == Errno.Ok)
+            {
+                offset = reader.U64();
+            }
             bool isFound = reader.U8() != 0;
             bool isWellFormed = reader.Ok;
             if (result.Status == Errno.ENOSYS)
@@ -61,8 +64,10 @@ internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, Attribu
     private async ValueTask<Outcome<ulong>> SeekWithoutHolesAsync(OpenFile file, ulong offset, SeekTarget target)
     {
         Outcome<FileAttributes> current = await attributes.GetAsync(file.Opener, file.Handle, call: null);
-        return current.Failed ? current.Error
-            : offset >= current.Value.SizeBytes ? Errno.ENXIO
-            : target == SeekTarget.Data ? offset : current.Value.SizeBytes;
+        if (current.Failed || offset >= current.Value.SizeBytes)
+        {
+            return current.Failed ? current.Error : Errno.ENXIO;
+        }
+        return target == SeekTarget.Data ? offset : current.Value.SizeBytes;
     }
 }

@@ -47,11 +47,13 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
         return writeError != Errno.Ok ? writeError : status;
     }
 
-    private ValueTask<Errno> FlushDataAsync(OpenFile file) =>
-        !file.IsWritable ? new(Errno.Ok)
-            : options.SyncsOnClose ? SyncThenTakeErrorAsync(file)
-            : file.Inode.Writes.IsEmpty ? new(file.TakeError())
-            : FlushThenTakeErrorAsync(file);
+    private ValueTask<Errno> FlushDataAsync(OpenFile file) => file switch
+    {
+        { IsWritable: false } => new(Errno.Ok),
+        _ when options.SyncsOnClose => SyncThenTakeErrorAsync(file),
+        { Inode.Writes.IsEmpty: true } => new(file.TakeError()),
+        _ => FlushThenTakeErrorAsync(file),
+    };
 
     private async ValueTask<Errno> FlushThenTakeErrorAsync(OpenFile file)
     {
@@ -97,7 +99,10 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
     {
         long last = inodes.LastMutation;
         Errno status = await syncer.SyncAsync(cred, file);
-        _syncedThrough = status == Errno.Ok ? Math.Max(last, _syncedThrough) : _syncedThrough;
+        if (status == Errno.Ok)
+        {
+            _syncedThrough = Math.Max(last, _syncedThrough);
+        }
         // Only after a recovery is it known which locks are lost.
         await recovery.WaitAsync();
         return status;

@@ -15,9 +15,12 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetExtended, cred, file);
         writer.Name(name);
-        AttributeFlags flag = name.SequenceEqual("system.posix_acl_access"u8) ? AttributeFlags.HasAccessList
-            : name.SequenceEqual("system.posix_acl_default"u8) ? AttributeFlags.HasDefaultList
-            : AttributeFlags.HasExtended;
+        AttributeFlags flag = name switch
+        {
+            _ when name.SequenceEqual("system.posix_acl_access"u8) => AttributeFlags.HasAccessList,
+            _ when name.SequenceEqual("system.posix_acl_default"u8) => AttributeFlags.HasDefaultList,
+            _ => AttributeFlags.HasExtended,
+        };
         return ReadIfFlaggedAsync(cred, buffer.Written(writer), value, flag, Errno.ENODATA, call);
     }
 

@@ -86,7 +86,10 @@ internal sealed class FoldedNames(IVfsOperations files, Caller caller, Func<long
                 return;
             }
             _severalSpellings.Add(folded);
-            Names[folded] = string.CompareOrdinal(name, Names[folded]) < 0 ? name : Names[folded];
+            if (string.CompareOrdinal(name, Names[folded]) < 0)
+            {
+                Names[folded] = name;
+            }
         }
 
         public void Follow(string name, bool isThere)

@@ -122,9 +122,13 @@ internal sealed class PathWalk(IVfsOperations files, Caller caller, FoldedNames 
     {
         byte[] target = new byte[FileLimits.MaxSymlinkBytes];
         Outcome<int> read = await files.ReadlinkAsync(caller, link, target);
-        if (read.Failed || ++route.Links > MaxLinks || read.Value == 0 || target[0] == '/')
+        if (read.Failed)
         {
-            return read.Failed ? read.Error : route.Links > MaxLinks ? Errno.ELOOP : Errno.ENOENT;
+            return read.Error;
+        }
+        if (++route.Links > MaxLinks || read.Value == 0 || target[0] == '/')
+        {
+            return route.Links > MaxLinks ? Errno.ELOOP : Errno.ENOENT;
         }
         // Latin-1 maps each byte to one character, whatever the encoding.
         foreach (string name in Encoding.Latin1.GetString(target, 0, read.Value).Split('/',

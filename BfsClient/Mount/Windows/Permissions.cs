@@ -21,13 +21,20 @@ internal sealed class Permissions(IVfsOperations files, Caller caller)
         && await MayAsync(file, AccessMask.Write);
 
     /// <summary>Why a file's name cannot be removed from its directory, apart from entries that it may have.</summary>
-    public async ValueTask<NtStatus> RefusalToDeleteAsync(FileAttributes directory, FileAttributes file) =>
-        file.Handle.IsOfSnapshot() ? NtStatus.MediaWriteProtected
-        : IsProtected(directory) || IsProtected(file)
+    public async ValueTask<NtStatus> RefusalToDeleteAsync(FileAttributes directory, FileAttributes file)
+    {
+        if (file.Handle.IsOfSnapshot())
+        {
+            return NtStatus.MediaWriteProtected;
+        }
+        if (IsProtected(directory) || IsProtected(file)
             || !FileRules.MayRemove(caller.Uid, directory.Mode, directory.Uid, file.Uid)
-            || !await MayAsync(directory, AccessMask.Write | AccessMask.Execute) ? NtStatus.AccessDenied
-        : FileDetails.IsReadOnly(file) ? NtStatus.CannotDelete
-        : NtStatus.Success;
+            || !await MayAsync(directory, AccessMask.Write | AccessMask.Execute))
+        {
+            return NtStatus.AccessDenied;
+        }
+        return FileDetails.IsReadOnly(file) ? NtStatus.CannotDelete : NtStatus.Success;
+    }
 
     private async ValueTask<bool> MayAsync(FileAttributes file, uint wanted) =>
         (file.Flags & AttributeFlags.HasAccessList) != 0 && file.Uid != caller.Uid

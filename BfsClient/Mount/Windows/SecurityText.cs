@@ -79,9 +79,13 @@ internal sealed class SecurityText(uint uid, string userSid)
             uint bits = ((mask & ReadData) != 0 ? 4u : 0) | ((mask & WriteData) != 0 ? 2u : 0)
                 | ((mask & Execute) != 0 ? 1u : 0);
             // Rights of Everyone also apply to the owner and the group.
-            uint who = sid == owner ? 0x40u
-                : sid == group ? 0x08u
-                : sid is Everyone or "WD" or "AU" or "BU" ? 0x49u : 0;
+            uint who = sid switch
+            {
+                _ when sid == owner => 0x40,
+                _ when sid == group => 0x08,
+                Everyone or "WD" or "AU" or "BU" => 0x49,
+                _ => 0,
+            };
             mode |= bits * who;
             known |= who != 0;
         }

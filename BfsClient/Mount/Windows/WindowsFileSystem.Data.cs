@@ -18,26 +18,34 @@ internal sealed partial class WindowsFileSystem
     /// <summary>Bytes read; none at the end of the file and after it.</summary>
     /// <param name="isPaging">Windows reads pages of a mapped file.</param>
     public async ValueTask<Answer<int>> ReadAsync(OpenedFile file, long offset, Memory<byte> destination,
-        bool isPaging = false) =>
-        offset < 0 ? NtStatus.InvalidParameter
-        : file.Data is not null ? await ReadAsync(file.Data, offset, destination)
-        : isPaging ? await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination))
-        : NtStatus.AccessDenied;
+        bool isPaging = false) => file.Data switch
+        {
+            _ when offset < 0 => NtStatus.InvalidParameter,
+            not null => await ReadAsync(file.Data, offset, destination),
+            _ when isPaging => await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination)),
+            _ => NtStatus.AccessDenied,
+        };
 
     /// <param name="offset">Ignored for an append.</param>
     /// <param name="isPaging">Windows writes whole pages of a mapped file: these never make it longer.</param>
     /// <returns>Bytes written.</returns>
     public async ValueTask<Answer<int>> WriteAsync(OpenedFile file, long offset, ReadOnlyMemory<byte> data, bool toEnd,
-        bool isPaging) =>
-        offset < 0 && !toEnd ? NtStatus.InvalidParameter
-        : file.Data is { IsWritable: true } ? await WriteAsync(file, file.Data, offset, data, toEnd, isPaging)
-        : isPaging ? await PageAsync(file, OpenMode.Write, open => WriteAsync(file, open, offset, data, toEnd, true))
-        : NtStatus.AccessDenied;
+        bool isPaging) => file.Data switch
+        {
+            _ when offset < 0 && !toEnd => NtStatus.InvalidParameter,
+            { IsWritable: true } => await WriteAsync(file, file.Data, offset, data, toEnd, isPaging),
+            _ when isPaging =>
+                await PageAsync(file, OpenMode.Write, open => WriteAsync(file, open, offset, data, toEnd, true)),
+            _ => NtStatus.AccessDenied,
+        };
 
     /// <summary>An fsync of a file or a directory.</summary>
-    public async ValueTask<NtStatus> FlushAsync(OpenedFile file) =>
-        NtStatuses.Of(file.Data is not null ? await SyncAsync(file.Data)
-            : file.IsDirectory ? await SyncDirectoryAsync(file.File) : Errno.Ok);
+    public async ValueTask<NtStatus> FlushAsync(OpenedFile file) => NtStatuses.Of(file switch
+    {
+        { Data: { } data } => await SyncAsync(data),
+        { IsDirectory: true } => await SyncDirectoryAsync(file.File),
+        _ => Errno.Ok,
+    });
 
     /// <summary>
     /// The pages of a file are shared by all its mappings, and Windows moves them through any one handle, whatever
@@ -70,10 +78,13 @@ internal sealed partial class WindowsFileSystem
             : await QueueAsync(open, offset, data, file.KeepsWriteTime, appends: false, isPaging: false);
         // No cleanup follows that would wait for the data.
         bool isLastCall = file.IsCleanedUp || open != file.Data;
-        Errno error = written.Failed ? written.Error
-            : file.WritesThrough ? await SyncAsync(open)
-            : isLastCall || !await HasRoomAsync(written.Value) ? await WriteBackAsync(open)
-            : Errno.Ok;
+        Errno error = written switch
+        {
+            { Failed: true } => written.Error,
+            _ when file.WritesThrough => await SyncAsync(open),
+            _ when isLastCall || !await HasRoomAsync(written.Value) => await WriteBackAsync(open),
+            _ => Errno.Ok,
+        };
         return error != Errno.Ok ? NtStatuses.Of(error) : written.Value;
     }
 
@@ -88,8 +99,14 @@ internal sealed partial class WindowsFileSystem
             {
                 return size.Error;
             }
-            offset = toEnd ? size.Value : offset;
-            data = isPaging ? data[..(int)Math.Clamp(size.Value - offset, 0, data.Length)] : data;
+            if (toEnd)
+            {
+                offset = size.Value;
+            }
+            if (isPaging)
+            {
+                data = data[..(int)Math.Clamp(size.Value - offset, 0, data.Length)];
+            }
             bool keepsTime = isPaging ? _open.Any(o => o.KeepsWriteTime && o.File == file.File) : file.KeepsWriteTime;
             return await QueueAsync(open, offset, data, keepsTime, toEnd, isPaging);
         }
@@ -164,8 +181,11 @@ internal sealed partial class WindowsFileSystem
     public async ValueTask<NtStatus> SetAllocationAsync(OpenedFile file, long bytes)
     {
         Outcome<long> size = file.Data is null ? Errno.EACCES : await SizeAsync(file.Data);
-        return size.Failed ? NtStatuses.Of(size.Error) : bytes < size.Value ? await SetLengthAsync(file, bytes)
-            : NtStatus.Success;
+        if (size.Failed)
+        {
+            return NtStatuses.Of(size.Error);
+        }
+        return bytes < size.Value ? await SetLengthAsync(file, bytes) : NtStatus.Success;
     }
 
     private async ValueTask<Outcome<long>> SizeAsync(OpenFile open)

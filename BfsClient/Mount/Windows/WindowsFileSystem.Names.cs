@@ -124,20 +124,26 @@ internal sealed partial class WindowsFileSystem
             {
                 (other.Parent, other.Place) = (route, other.Place with { Name = name });
             }
-            // MOVEFILE_WRITE_THROUGH
-            error = file.WritesThrough ? await SyncDirectoryAsync(to) : error;
+            if (file.WritesThrough)
+            {
+                // MOVEFILE_WRITE_THROUGH
+                error = await SyncDirectoryAsync(to);
+            }
         }
         return StatusOfName(error);
     }
 
     private NtStatus RefusalToReplace(OpenedFile file, in Place there, bool replace)
     {
+        if (!replace)
+        {
+            return NtStatus.ObjectNameCollision;
+        }
         FileHandle replaced = there.Entry.Handle;
-        return !replace ? NtStatus.ObjectNameCollision
-            : file.IsDirectory || (there.Target.Mode & ModeBits.TypeMask) == ModeBits.Directory
-                || FileDetails.IsReadOnly(there.Entry)
-                || _open.Any(o => !o.IsCleanedUp && o.Place.Entry.Handle == replaced) ? NtStatus.AccessDenied
-            : NtStatus.Success;
+        bool isDenied = file.IsDirectory || (there.Target.Mode & ModeBits.TypeMask) == ModeBits.Directory
+            || FileDetails.IsReadOnly(there.Entry)
+            || _open.Any(o => !o.IsCleanedUp && o.Place.Entry.Handle == replaced);
+        return isDenied ? NtStatus.AccessDenied : NtStatus.Success;
     }
 
     private async ValueTask<Errno> RenameAsync(FileHandle from, string oldName, FileHandle to, string name,

@@ -39,12 +39,14 @@ internal sealed partial class WindowsFileSystem
             {
                 return new Opening(StatusOfName(place.Error));
             }
-            Opening opening = !place.Failed
-                ? await OpenAsync(route, place.Value, access, mode, isReadOnly, options)
-                : mode is FileMode.Open or FileMode.Truncate ? new Opening(NtStatus.ObjectNameNotFound)
-                : deleteOnClose && isReadOnly ? new Opening(NtStatus.CannotDelete)
-                : deleteOnClose && Permissions.IsProtected(route.Here) ? new Opening(NtStatus.AccessDenied)
-                : await MakeAsync(route, name, isReadOnly, wantsDirectory);
+            Opening opening = mode switch
+            {
+                _ when !place.Failed => await OpenAsync(route, place.Value, access, mode, isReadOnly, options),
+                FileMode.Open or FileMode.Truncate => new Opening(NtStatus.ObjectNameNotFound),
+                _ when deleteOnClose && isReadOnly => new Opening(NtStatus.CannotDelete),
+                _ when deleteOnClose && Permissions.IsProtected(route.Here) => new Opening(NtStatus.AccessDenied),
+                _ => await MakeAsync(route, name, isReadOnly, wantsDirectory),
+            };
             // Another client has created or removed the name since the lookup.
             bool raced = place.Failed
                 ? opening.Status == NtStatus.ObjectNameCollision && mode != FileMode.CreateNew
@@ -66,7 +68,10 @@ internal sealed partial class WindowsFileSystem
     {
         file.IsCleanedUp = true;
         Errno error = file.Data is null ? Errno.Ok : await WriteBackAsync(file.Data);
-        error = delete ? await RemoveAsync(file) : error;
+        if (delete)
+        {
+            error = await RemoveAsync(file);
+        }
         if (error != Errno.Ok)
         {
             Lost?.Invoke(file.Place.Name, error);
@@ -130,12 +135,14 @@ internal sealed partial class WindowsFileSystem
         bool writes = empties || (access & AccessRights.AnyWrite) != 0;
         bool reads = (access & AccessRights.AnyRead) != 0;
         var file = new OpenedFile { Parent = parent, Place = place };
-        NtStatus refusal =
-            file.IsDirectory && options.HasFlag(CreateOptions.NonDirectory) ? NtStatus.FileIsADirectory
-            : mode == FileMode.CreateNew ? NtStatus.ObjectNameCollision
-            : file.IsDirectory ? (empties ? NtStatus.FileIsADirectory : NtStatus.Success)
-            : options.HasFlag(CreateOptions.Directory) ? NtStatus.NotADirectory
-            : await RefusalToUseAsync(place.Target, reads, writes);
+        NtStatus refusal = file.IsDirectory switch
+        {
+            true when options.HasFlag(CreateOptions.NonDirectory) => NtStatus.FileIsADirectory,
+            _ when mode == FileMode.CreateNew => NtStatus.ObjectNameCollision,
+            true => empties ? NtStatus.FileIsADirectory : NtStatus.Success,
+            false when options.HasFlag(CreateOptions.Directory) => NtStatus.NotADirectory,
+            false => await RefusalToUseAsync(place.Target, reads, writes),
+        };
         if (refusal == NtStatus.Success && options.HasFlag(CreateOptions.DeleteOnClose))
         {
             refusal = file.IsRoot || file.IsThroughLink ? NtStatus.CannotDelete
@@ -154,8 +161,8 @@ internal sealed partial class WindowsFileSystem
         {
             return new Opening(NtStatus.Success, file, Existed: true);
         }
-        OpenMode how = reads && writes ? OpenMode.ReadWrite : writes ? OpenMode.Write
-            : OpenMode.Read | OpenMode.WithContent;
+        OpenMode writing = reads ? OpenMode.ReadWrite : OpenMode.Write;
+        OpenMode how = writes ? writing : OpenMode.Read | OpenMode.WithContent;
         Outcome<OpenFile> data =
             await _files.OpenAsync(_caller, place.Target.Handle, how | (empties ? OpenMode.Truncate : 0));
         if (data.Failed)

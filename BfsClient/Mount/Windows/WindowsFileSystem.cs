@@ -106,9 +106,15 @@ internal sealed partial class WindowsFileSystem
     public async ValueTask<NtStatus> SetSecurityAsync(OpenedFile file, string descriptor, SecurityText text)
     {
         Outcome<FileAttributes> now = await _files.GetAttrAsync(_caller, file.File);
-        return now.Failed ? NtStatuses.Of(now.Error)
-            : text.PermissionsOf(descriptor, now.Value) is not { } permissions ? NtStatus.NotSupported
-            : (now.Value.Mode & FileDetails.AnyPermission) == permissions ? NtStatus.Success
+        if (now.Failed)
+        {
+            return NtStatuses.Of(now.Error);
+        }
+        if (text.PermissionsOf(descriptor, now.Value) is not { } permissions)
+        {
+            return NtStatus.NotSupported;
+        }
+        return (now.Value.Mode & FileDetails.AnyPermission) == permissions ? NtStatus.Success
             : await SetModeAsync(file.File, (now.Value.Mode & ~FileDetails.AnyPermission) | permissions);
     }
 

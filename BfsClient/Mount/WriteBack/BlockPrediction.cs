@@ -31,7 +31,10 @@ internal static class BlockPrediction
         }
         int first = (int)(offset / FileRules.BlockBytes);
         holes |= Blocks(BlocksOf(file.SizeBytes), first);
-        holes = holes.IsZero ? holes : holes & ~Blocks(first, BlocksOf(end));
+        if (!holes.IsZero)
+        {
+            holes &= ~Blocks(first, BlocksOf(end));
+        }
         bool stays = file.Blocks512 == 0 && end <= FileRules.InlineBytes;
         file.SizeBytes = Math.Max(file.SizeBytes, end);
         file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes, holes);

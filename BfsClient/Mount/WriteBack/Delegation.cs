@@ -48,7 +48,7 @@ internal sealed class Delegation
     /// </summary>
     private const long UnleasedMicros = 400_000;
 
-    private readonly IInvoker _invoker;
+    private readonly IRpcInvoker _invoker;
     private readonly ICacheLease _lease;
     private readonly Credentials _self;
     private readonly MutationQueue _queue;
@@ -60,12 +60,12 @@ internal sealed class Delegation
     private readonly Queue<FileHandle> _inodes = new();
     private readonly BackgroundWork _work = new();
     private long _stamp;
-    private bool _isGranted;
+    private State _state;
 
     // Request and return exclude each other, since the replicas order concurrent operations arbitrarily.
     private (List<FileHandle> Listed, Latch Ended)? _request;
-    private bool _isReturning;
-    private bool _mayBeUndone;
+
+    // The mount is ending. A request or a return may still be in flight, in any state.
     private bool _isClosed;
     private int _mutations;
     private long _usedMicros;
@@ -80,7 +80,7 @@ internal sealed class Delegation
     /// <param name="queue">The mutations that were acknowledged under the delegation.</param>
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action after a delay.</param>
-    public Delegation(IInvoker invoker, ICacheLease lease, Credentials self, MutationQueue queue, InodeTable inodes,
+    public Delegation(IRpcInvoker invoker, ICacheLease lease, Credentials self, MutationQueue queue, InodeTable inodes,
         Func<long> nowMicros, Action<TimeSpan, Action> after)
     {
         (_invoker, _lease, _self, _queue, _nowMicros, _after) = (invoker, lease, self, queue, nowMicros, after);
@@ -88,6 +88,19 @@ internal sealed class Delegation
         _return = self.Encode(FileOp.Return);
         _returnRecalled = [.. _return, DelegationWire.Selective];
         EventPump.Drain(lease.Breaks, _ => ReturnIfRecalled());
+    }
+
+    private enum State
+    {
+        None,
+        Held,
+
+        /// <summary>The recalled inodes are being returned; the rest is held again afterwards.</summary>
+        ReturningRecalled,
+        ReturningAll,
+
+        /// <summary>All is being returned after a power failure, so the replicas may not know the delegation.</summary>
+        ReturningUndone,
     }
 
     /// <summary>Posted for each grant, with whether the drive has quotas.</summary>
@@ -107,8 +120,12 @@ internal sealed class Delegation
     public bool HasFencing { get; private set; }
 
     /// <summary>Mutations of what it covers may be acknowledged before the replicas have them.</summary>
-    public bool IsHeld => _isGranted && !_isReturning && _queue.BlocksAvailable > SpareBlocks
+    public bool IsHeld => _state == State.Held && _queue.BlocksAvailable > SpareBlocks
         && _lease.Holds(Part, _stamp) && !Extent.HasRecall;
+
+    private bool IsGranted => _state is State.Held or State.ReturningRecalled;
+
+    private bool IsReturning => _state is not (State.None or State.Held);
 
     private bool IsRequesting => _request is not null;
 
@@ -119,7 +136,7 @@ internal sealed class Delegation
     {
         (_mutations, _usedMicros) = (_mutations + 1, _nowMicros());
         ReturnIfRecalled();
-        if (_isGranted && !IsRequesting && _queue.BlocksAvailable <= SpareBlocks)
+        if (IsGranted && !IsRequesting && _queue.BlocksAvailable <= SpareBlocks)
         {
             // More may be free than the local estimate; the next grant says how much.
             _notBeforeMicros = _nowMicros() + RefusedMicros;
@@ -154,18 +171,28 @@ internal sealed class Delegation
 
     private void RequestIfWanted()
     {
-        if (_isClosed || IsRequesting || _isReturning || _nowMicros() < _notBeforeMicros
-            || !(_isGranted ? LacksReserved || (Extent.IsPartial && Extent.Wanted.HasAny)
-                : _mutations >= MinMutations && _lease.Holds(Part, _lease.TakeStamp())))
+        if (_isClosed || IsRequesting || _nowMicros() < _notBeforeMicros)
         {
             return;
         }
-        List<FileHandle> listed = _isGranted && !Extent.IsPartial ? [] : Extent.Wanted.Take();
-        if (!_isGranted || LacksReserved || listed.Count > 0)
+        if (_state == State.None && _mutations >= MinMutations && _lease.Holds(Part, _lease.TakeStamp()))
         {
-            _request = (listed, new Latch());
-            _work.Start(RequestAsync(listed));
+            BeginRequest(Extent.Wanted.Take());
         }
+        else if (_state == State.Held && (LacksReserved || (Extent.IsPartial && Extent.Wanted.HasAny)))
+        {
+            List<FileHandle> listed = Extent.IsPartial ? Extent.Wanted.Take() : [];
+            if (LacksReserved || listed.Count > 0)
+            {
+                BeginRequest(listed);
+            }
+        }
+    }
+
+    private void BeginRequest(List<FileHandle> listed)
+    {
+        _request = (listed, new Latch());
+        _work.Start(RequestAsync(listed));
     }
 
     /// <summary>Takes an inode that is reserved for this mount.</summary>
@@ -178,9 +205,15 @@ internal sealed class Delegation
     public long? EpochOf(FileHandle file) => Holds(file) ? _returns : null;
 
     /// <summary>A mutation outside the queue has succeeded: a partial delegation might have saved the wait.</summary>
-    public void NoteMiss(Mutation mutation)
+    /// <param name="epoch">Of its file or directory, before it was sent.</param>
+    public void NoteDirectSuccess(Mutation mutation, long? epoch)
     {
-        if (!_isGranted || Extent.IsPartial)
+        if (mutation.Result is { Existed: false, Created.Handle: var created } && created != default
+            && epoch is not null && epoch == EpochOf(mutation.File))
+        {
+            Extent.Inherit(created);
+        }
+        if (!IsGranted || Extent.IsPartial)
         {
             Extent.Wanted.NoteUnpredicted(mutation);
         }
@@ -190,8 +223,12 @@ internal sealed class Delegation
     /// <returns>The most blocks that it can have taken.</returns>
     public int NoteUnpredicted(Mutation mutation, Errno status)
     {
-        int max = mutation.IsBulk ? MaxBulkBlocks
-            : mutation.Op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
+        int max = mutation switch
+        {
+            { IsBulk: true } => MaxBulkBlocks,
+            { Op: FileOp.Copy or FileOp.Allocate } => MaxBlocksWithoutData,
+            _ => MaxBlocks,
+        };
         _queue.NoteTaken(status == Errno.ENOSPC ? ulong.MaxValue : (ulong)max);
         return max;
     }
@@ -199,23 +236,21 @@ internal sealed class Delegation
     /// <summary>Returns what other mounts have recalled, or everything if the lease has ended.</summary>
     public void ReturnIfRecalled()
     {
-        if (_isGranted && !_lease.Holds(Part, _stamp))
+        if (IsGranted && !_lease.Holds(Part, _stamp))
         {
             Return();
         }
-        else if (_isGranted && Extent.HasRecall)
+        else if (IsGranted && Extent.HasRecall)
         {
-            _isGranted = _nowMicros() - _usedMicros < QuietMicros;
-            BeginReturn();
+            BeginReturn(_nowMicros() - _usedMicros < QuietMicros ? State.ReturningRecalled : State.ReturningAll);
         }
     }
 
     public void Return()
     {
-        if (_isGranted)
+        if (IsGranted)
         {
-            _isGranted = false;
-            BeginReturn();
+            BeginReturn(State.ReturningAll);
         }
     }
 
@@ -227,20 +262,20 @@ internal sealed class Delegation
     {
         _inodes.Clear();
         _rollbacks++;
-        _mayBeUndone = true;
         _queue.NoteRollback();
         _notBeforeMicros = _nowMicros() + RefusedMicros;
-        _isGranted = false;
-        BeginReturn();
+        BeginReturn(State.ReturningUndone);
     }
 
-    private void BeginReturn()
+    /// <summary>A return in progress goes on in the new state. A new one waits for the request in flight.</summary>
+    private void BeginReturn(State returning)
     {
-        if (_isReturning)
+        bool wasReturning = IsReturning;
+        _state = returning;
+        if (wasReturning)
         {
             return;
         }
-        _isReturning = true;
         _returns++;
         if (!IsRequesting)
         {
@@ -256,10 +291,7 @@ internal sealed class Delegation
         while (_work.Count > 0 || !_queue.IsEmpty)
         {
             // Polls until the request in flight, the queue and the return have ended.
-            var signal = Signal.Rent();
-            ValueTask passed = signal.Task;
-            _after(TimeSpan.FromMilliseconds(1), signal.Set);
-            await passed;
+            await Signal.After(_after, TimeSpan.FromMilliseconds(1));
         }
     }
 
@@ -268,18 +300,16 @@ internal sealed class Delegation
         // Inodes from an earlier delegation are still reserved.
         int reserve = Math.Min(FileLimits.MaxReserved, WantedReserved - _inodes.Count);
         byte[] operation = DelegationGrant.Request(_self, reserve,
-            _isGranted ? DelegationRequest.Extend : DelegationRequest.Begin, listed);
+            IsGranted ? DelegationRequest.Extend : DelegationRequest.Begin, listed);
         (long stamp, int rollbacks) = (_lease.TakeStamp(), _rollbacks);
-        if (!_isGranted)
+        if (!IsGranted)
         {
             Clock.Reset();
         }
         InvokeResult result = await _invoker.InvokeAsync(operation, readOnly: false, _body);
         if (result.Status == Errno.Ok)
         {
-            // Without a lease it is useless, and invalidates other mounts' caches.
-            _notBeforeMicros = result.IsLeased ? _notBeforeMicros : _nowMicros() + _backoffMicros;
-            _backoffMicros = result.IsLeased ? UnleasedMicros : Math.Min(2 * _backoffMicros, RefusedMicros);
+            AdjustBackoff(result.IsLeased);
             var grant = DelegationGrant.Read(new WireReader(_body.AsSpan(0, result.BodyBytes)), listed.Count);
             // After a power failure the reply may be from before it.
             if (rollbacks == _rollbacks)
@@ -288,7 +318,7 @@ internal sealed class Delegation
             }
             Accept(grant, listed, result.IsLeased ? stamp : -1);
         }
-        else if (_isGranted)
+        else if (IsGranted)
         {
             // It has ended, is recalled or used up, or the whole drive is to be had.
             Return();
@@ -304,11 +334,21 @@ internal sealed class Delegation
         ReturnIfRecalled();
         Latch ended = _request!.Value.Ended;
         _request = null;
-        if (_isReturning)
+        if (IsReturning)
         {
             _work.Start(ReturnAsync());
         }
         ended.Set();
+    }
+
+    /// <summary>A grant without a lease is useless, and invalidates other mounts' caches.</summary>
+    private void AdjustBackoff(bool isLeased)
+    {
+        if (!isLeased)
+        {
+            _notBeforeMicros = _nowMicros() + _backoffMicros;
+        }
+        _backoffMicros = isLeased ? UnleasedMicros : Math.Min(2 * _backoffMicros, RefusedMicros);
     }
 
     /// <param name="stamp">The lease's stamp before the request; -1 if the result is not leased.</param>
@@ -317,16 +357,16 @@ internal sealed class Delegation
         Clock.Set(grant);
         _queue.NoteAvailable(grant.Blocks);
         HasFencing = grant.HasFencing;
-        if (!_isGranted && !_isReturning)
+        if (_state == State.None)
         {
-            (_isGranted, _stamp) = (true, stamp);
+            (_state, _stamp) = (State.Held, stamp);
             Extent.Begin(grant, stamp);
             _queue.Begin(grant.TimeNanos);
             Grants.Post(grant.HasQuotas);
             ReturnWhenIdle(_mutations);
         }
         // Without a break of the lease the replicas have not restarted, so this extends the delegation that is held.
-        if (_isGranted && grant.RecallPart is not null && stamp >= 0 && _lease.Holds(Part, _stamp))
+        if (IsGranted && grant.RecallPart is not null && stamp >= 0 && _lease.Holds(Part, _stamp))
         {
             _queue.NoteExtended(grant.TimeNanos);
             Extent.Extend(grant, listed);
@@ -336,7 +376,7 @@ internal sealed class Delegation
     /// <summary>An idle mount returns it, which saves other mounts the recall.</summary>
     private void ReturnWhenIdle(int mutations) => _after(s_idleTime, () =>
     {
-        if (_isGranted && _mutations != mutations)
+        if (IsGranted && _mutations != mutations)
         {
             ReturnWhenIdle(_mutations);
         }
@@ -346,7 +386,7 @@ internal sealed class Delegation
         }
     });
 
-    /// <summary>Returns everything or, while the delegation counts as granted, only the recalled inodes.</summary>
+    /// <summary>If all is to be returned by the time that the recalled inodes are, a second Return follows.</summary>
     private async ValueTask ReturnAsync()
     {
         bool continues;
@@ -355,21 +395,24 @@ internal sealed class Delegation
             await _queue.FlushAsync();
             await Returns.PostAsync(default);
             long stamp = _lease.TakeStamp();
-            InvokeResult result = await _invoker.InvokeAsync(_isGranted ? _returnRecalled : _return, readOnly: false,
-                _body, CallToken.Priority);
-            if (result.Status == Errno.ESTALE && !_mayBeUndone)
+            InvokeResult result = await _invoker.InvokeAsync(IsGranted ? _returnRecalled : _return, readOnly: false,
+                _body, call: null, Delivery.Priority);
+            if (result.Status == Errno.ESTALE && _state != State.ReturningUndone)
             {
                 Revocations.Post(default);
             }
             continues = Extent.Release(new WireReader(_body.AsSpan(0, result.BodyBytes)), stamp);
-            _isGranted &= continues && result.IsLeased;
+            if (IsGranted && !(continues && result.IsLeased))
+            {
+                _state = State.ReturningAll;
+            }
         }
-        while (continues && !_isGranted);
-        if (!_isGranted)
+        while (continues && !IsGranted);
+        if (!IsGranted)
         {
-            (_mayBeUndone, _mutations) = (false, 0);
+            _mutations = 0;
         }
-        _isReturning = false;
+        _state = IsGranted ? State.Held : State.None;
         ReturnIfRecalled();
     }
 }

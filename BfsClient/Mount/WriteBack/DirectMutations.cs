@@ -31,14 +31,17 @@ internal sealed class DirectMutations(InodeTable inodes)
         (FileHandle first, FileHandle second) = (default, default);
         bool isBounded = mutation switch
         {
-            RemoveMutation remove => TryFind(remove.File, remove.Name, out first),
-            RenameMutation rename => TryFind(rename.File, rename.Name, out first)
-                && TryFind(rename.SecondDirectory, rename.NewName, out second),
+            RemoveMutation remove => inodes.TryFindName(remove.File, remove.Name, out first),
+            RenameMutation rename => inodes.TryFindName(rename.File, rename.Name, out first)
+                && inodes.TryFindName(rename.SecondDirectory, rename.NewName, out second),
             CreateMutation or LinkMutation or WriteMutation or SetAttrMutation => true,
             _ => mutation.Op is FileOp.ReleaseOrphan or FileOp.CreateUnnamed,
         };
         Count++;
-        _unbounded += isBounded ? 0 : 1;
+        if (!isBounded)
+        {
+            _unbounded++;
+        }
         if (first != default || second != default)
         {
             _named.AddRange(first, second);
@@ -49,18 +52,15 @@ internal sealed class DirectMutations(InodeTable inodes)
     public void End(in Reach reach)
     {
         Count--;
-        _unbounded -= reach.IsBounded ? 0 : 1;
+        if (!reach.IsBounded)
+        {
+            _unbounded--;
+        }
         if (reach.First != default || reach.Second != default)
         {
             _named.Remove(reach.First);
             _named.Remove(reach.Second);
         }
-    }
-
-    private bool TryFind(FileHandle directory, byte[] name, out FileHandle file)
-    {
-        file = default;
-        return inodes.Find(directory)?.Dentries is { } dentries && dentries.TryFind(name, out file);
     }
 
     /// <summary>What a mutation may change besides the inodes whose handles it has.</summary>

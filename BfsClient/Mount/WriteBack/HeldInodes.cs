@@ -13,14 +13,14 @@ internal sealed class HeldInodes(InodeTable inodes)
 
     public bool Contains(FileHandle file) => inodes.Find(file) is { } inode && Contains(inode);
 
-    public bool Contains(CachedInode inode) => inode.HeldUnder == _number;
+    public bool Contains(CachedInode inode) => inode.IsHeldUnder(_number);
 
-    public void Add(FileHandle file) => inodes.GetOrAdd(file).HeldUnder = _number;
+    public void Add(FileHandle file) => inodes.GetOrAdd(file).Hold(_number);
 
     /// <summary>Whether it was recalled from the present delegation.</summary>
-    public bool WasRecalled(FileHandle file) => inodes.Find(file)?.HeldUnder == -_number;
+    public bool WasRecalled(FileHandle file) => inodes.Find(file)?.WasRecalledFrom(_number) == true;
 
-    public void NoteRecalled(FileHandle file) => inodes.Find(file)?.HeldUnder = -_number;
+    public void NoteRecalled(FileHandle file) => inodes.Find(file)?.Recall(_number);
 
     public void Clear() => _number++;
 }

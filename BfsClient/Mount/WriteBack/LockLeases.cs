@@ -53,10 +53,11 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         await locked.Exchange.EnterAsync();
         try
         {
-            return locked.IsLost ? Errno.ELOCKLOST
-                : !_budget.Allows(locked, next.Held.Count) ? Errno.ENOLCK
-                : AreLocal(inode) ? SetLocally(inode, next)
-                : await AcquireAtReplicasAsync(inode, next);
+            if (locked.IsLost || !_budget.Allows(locked, next.Held.Count))
+            {
+                return locked.IsLost ? Errno.ELOCKLOST : Errno.ENOLCK;
+            }
+            return AreLocal(inode) ? SetLocally(inode, next) : await AcquireAtReplicasAsync(inode, next);
         }
         finally
         {
@@ -251,8 +252,11 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         // Locking counts as work that makes the delegation worth having.
         delegation?.Use();
         LockReply reply = await rpc.SetLocksAsync(request);
-        // Replicas of an earlier version store no locks, which then apply to this machine only.
-        reply = reply.Status == Errno.ENOSYS ? new LockReply(Errno.Ok, HaveOthers: true, CtimeNanos: null) : reply;
+        if (reply.Status == Errno.ENOSYS)
+        {
+            // Replicas of an earlier version store no locks, which then apply to this machine only.
+            reply = new LockReply(Errno.Ok, HaveOthers: true, CtimeNanos: null);
+        }
         if (reply.Status == Errno.Ok)
         {
             _replicasFence = reply.CtimeNanos is not null;

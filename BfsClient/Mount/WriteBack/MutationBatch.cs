@@ -155,7 +155,10 @@ internal sealed class MutationBatch(byte[] head)
             Errno status = result.Status != Errno.Ok ? result.Status : (Errno)reader.I32();
             WireReader body = new(reader.Name());
             MutationResult actual = status == Errno.Ok ? MutationResult.Read(mutation.Op, ref body) : default;
-            status = status == Errno.Ok && !(reader.Ok && body.Ok) ? Errno.EIO : status;
+            if (status == Errno.Ok && !(reader.Ok && body.Ok))
+            {
+                status = Errno.EIO;
+            }
             if (awaited is not null)
             {
                 mutation.Result = actual;
@@ -164,7 +167,10 @@ internal sealed class MutationBatch(byte[] head)
             }
             bool isSame = status == Errno.Ok && actual.IsSameAs(mutation.Result);
             // A file found in the place of one created here is another file. Otherwise only times may differ.
-            status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
+            if (status == Errno.Ok && actual.Existed)
+            {
+                status = Errno.EIO;
+            }
             if (LostMutation.IsLoss(mutation, status))
             {
                 guard.NoteLoss(mutation);

@@ -12,7 +12,7 @@ namespace BfsClient.Mount.WriteBack;
 /// </summary>
 /// <param name="self">The credentials of the batches; each mutation has its own.</param>
 /// <param name="after">Runs an action after a delay.</param>
-internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<TimeSpan, Action> after)
+internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<TimeSpan, Action> after)
 {
     /// <summary>How long a mutation is delayed so that others can join its batch, unless it is flushed.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(5);
@@ -103,7 +103,8 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         if (!_isCoalescing || !_last!.TryAdd(number, timeNanos, created, mutation, awaited))
         {
             BeginBatch();
-            BfsAssert.That(_last!.TryAdd(number, timeNanos, created, mutation, awaited));
+            bool fits = _last!.TryAdd(number, timeNanos, created, mutation, awaited);
+            BfsAssert.That(fits);
         }
         Count++;
         Send();
@@ -288,13 +289,13 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         }
     }
 
-    private static CallToken? CallFor(MutationBatch batch)
+    private static Delivery DeliveryOf(MutationBatch batch)
     {
         if (batch.IsDurable)
         {
-            return CallToken.Durable;
+            return Delivery.Durable;
         }
-        return batch.Waiters.Count > 0 ? null : CallToken.Background;
+        return batch.Waiters.Count > 0 ? Delivery.Normal : Delivery.Background;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -302,7 +303,8 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     {
         // Without some of its mutations a batch is out of turn.
         InvokeResult reply = batch.HasBlocked(Guard) ? new InvokeResult(Errno.EAGAIN, 0)
-            : await inner.InvokeAsync(batch.OperationOf(batch.Count), readOnly: false, batch.Body, CallFor(batch));
+            : await inner.InvokeAsync(batch.OperationOf(batch.Count), readOnly: false, batch.Body, call: null,
+                DeliveryOf(batch));
         if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch != _batches.Peek())
         {
             // The batch that it overtook arrives meanwhile.
@@ -357,7 +359,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
             bool isLast = count == batch.Unsettled;
             batch.Before = FileLimits.Late + (ulong)_grantedNanos;
             InvokeResult reply = await inner.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body,
-                isLast ? CallFor(batch) : null);
+                call: null, isLast ? DeliveryOf(batch) : Delivery.Normal);
             if (isLast || reply.Status == Errno.EAGAIN)
             {
                 return reply;
@@ -368,11 +370,17 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
 
     private void Settle(MutationBatch batch)
     {
-        _groupSize = batch.IsDurable ? CountSyncWaiters() : _groupSize;
+        if (batch.IsDurable)
+        {
+            _groupSize = CountSyncWaiters();
+        }
         _batches.Dequeue();
         _inFlight--;
         Count -= batch.Count;
-        _lastDurable = batch is { IsDurable: true, Result.Status: Errno.Ok } ? batch.Last : _lastDurable;
+        if (batch is { IsDurable: true, Result.Status: Errno.Ok })
+        {
+            _lastDurable = batch.Last;
+        }
         if (batch.Settle(batch.Result!.Value, batch.Unsettled, Guard, Mismatches) is { } available)
         {
             NoteAvailable(available);

@@ -24,7 +24,7 @@ internal sealed class Mutator
     private readonly Predictor? _predictor;
     private readonly DirectMutations _direct;
 
-    // Unpredicted mutations in the queue.
+    // How many mutations in the queue were not predicted, so that their callers wait for them.
     private int _awaited;
 
     // Taken before the cache was invalidated, to name the files of late mutations that are refused.
@@ -59,7 +59,7 @@ internal sealed class Mutator
     /// <summary>Of these, how many had another result.</summary>
     public long Mispredicted { get; private set; }
 
-    /// <summary>It holds the whole drive, or some inodes.</summary>
+    /// <summary>This mount holds the whole drive, or some inodes.</summary>
     public bool HasDelegation => _delegation is { IsHeld: true };
 
     /// <summary>No other mount can change anything now.</summary>
@@ -69,14 +69,19 @@ internal sealed class Mutator
     public bool HasDirectMutations => _direct.Count > 0;
 
     /// <summary>On success <see cref="Mutation.Result"/> is set; at once if the result is predicted.</summary>
-    public ValueTask<Errno> MutateAsync(Mutation mutation, CallToken? call) =>
-        mutation is RemoveMutation removal && FindGrantFor(removal) is { } grant
-            ? MutateAfterAsync(grant, mutation, call) : BeginAsync(mutation, call);
+    public ValueTask<Errno> MutateAsync(Mutation mutation, CallToken? call)
+    {
+        if (mutation is RemoveMutation removal && RequestGrantFor(removal) is { } grant)
+        {
+            return MutateAfterAsync(grant, mutation, call);
+        }
+        return BeginAsync(mutation, call);
+    }
 
-    private Latch? FindGrantFor(RemoveMutation removal) => _delegation is { Extent.IsPartial: true }
-        && _cache.Inodes.Find(removal.File)?.Dentries is { } dentries
-        && dentries.TryFind(removal.Name, out FileHandle file) && file != default
-            ? _delegation.RequestForRemoval(removal, file) : null;
+    /// <returns>Set once a partial delegation may cover the removed file; null if nothing is worth the wait.</returns>
+    private Latch? RequestGrantFor(RemoveMutation removal) =>
+        _delegation is { Extent.IsPartial: true } && _cache.Inodes.TryFindName(removal.File, removal.Name, out var file)
+            && file != default ? _delegation.RequestForRemoval(removal, file) : null;
 
     private async ValueTask<Errno> MutateAfterAsync(Latch grant, Mutation mutation, CallToken? call)
     {
@@ -101,15 +106,23 @@ internal sealed class Mutator
         {
             return SendDirectAsync(mutation, call);
         }
-        Prediction prediction = HasDelegation && _direct.AllowPrediction(_delegation!.Extent.IsPartial)
-            ? _predictor!.Predict(mutation) : default;
-        // A queued mutation that needs what another mount holds would block this mount's own returns.
-        ValueTask<Errno> done = prediction.HasResult ? AcknowledgeAsync(mutation, prediction)
-            : (prediction.MayExceedQuota || MayFollowAwaited(mutation.Op)) && !_delegation!.Extent.IsPartial
-                ? QueueAndWaitAsync(mutation, prediction, call)
-            : SendDirectAsync(mutation, call);
+        ValueTask<Errno> done = RouteAsync(mutation, call);
         _quotas.Refresh();
         return done;
+    }
+
+    /// <summary>Chooses one of the three paths.</summary>
+    private ValueTask<Errno> RouteAsync(Mutation mutation, CallToken? call)
+    {
+        bool mayPredict = HasDelegation && _direct.AllowPrediction(_delegation!.Extent.IsPartial);
+        Prediction prediction = mayPredict ? _predictor!.Predict(mutation) : default;
+        if (prediction.HasResult)
+        {
+            return AcknowledgeAsync(mutation, prediction);
+        }
+        // Under a partial delegation, a queued mutation that needs another mount's inode would block our own returns.
+        bool mayQueue = (prediction.MayExceedQuota || MayFollowAwaited(mutation.Op)) && !_delegation!.Extent.IsPartial;
+        return mayQueue ? QueueAndWaitAsync(mutation, prediction, call) : SendDirectAsync(mutation, call);
     }
 
     /// <summary>Flushes the queue and returns the delegation for good.</summary>
@@ -129,6 +142,7 @@ internal sealed class Mutator
         return paths;
     }
 
+    /// <summary>Applies the predicted result to the cache and queues the mutation; waits only for room.</summary>
     private ValueTask<Errno> AcknowledgeAsync(Mutation mutation, in Prediction prediction)
     {
         long number = _cache.Inodes.LastMutation + 1;
@@ -189,6 +203,7 @@ internal sealed class Mutator
         return status;
     }
 
+    /// <summary>Sends the mutation by itself, once the replicas have all queued ones.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Errno> SendDirectAsync(Mutation mutation, CallToken? call)
     {
@@ -202,20 +217,15 @@ internal sealed class Mutator
             await FetchChangeTimeAsync(mutation);
         }
         _direct.End(reach);
-        mutation.IsDurable = status == Errno.Ok && call == CallToken.Durable;
+        mutation.IsDurable = status == Errno.Ok && mutation.Delivery == Delivery.Durable;
         if (_delegation?.NoteUnpredicted(mutation, status) is { } maxBlocks)
         {
             _quotas.TakeUnpredicted(mutation, maxBlocks);
         }
         End(pending, mutation, status, isLeased);
-        if (status == Errno.Ok && _delegation is not null)
+        if (status == Errno.Ok)
         {
-            if (mutation.Result is { Existed: false, Created.Handle: var created } && created != default
-                && epoch is not null && epoch == _delegation.EpochOf(mutation.File))
-            {
-                _delegation.Extent.Inherit(created);
-            }
-            _delegation.NoteMiss(mutation);
+            _delegation?.NoteDirectSuccess(mutation, epoch);
         }
         _delegation?.Use();
         if (mutation.Op == FileOp.SetQuota)
@@ -238,7 +248,8 @@ internal sealed class Mutator
             return (Errno.EIO, false);
         }
         OpBuffer buffer = _rpc.Rent();
-        InvokeResult result = await _rpc.InvokeAsync(mutation.Encode(buffer), readOnly: false, buffer.Body, call);
+        InvokeResult result =
+            await _rpc.InvokeAsync(mutation.Encode(buffer), readOnly: false, buffer.Body, call, mutation.Delivery);
         Errno status = mutation.ReadResult(result.Status, buffer.Result(result));
         _rpc.Return(buffer);
         return (status, result.IsLeased);
@@ -257,6 +268,7 @@ internal sealed class Mutator
         _rpc.Return(buffer);
     }
 
+    /// <summary>Applies a real or predicted result to the cache, and records what a power failure may undo.</summary>
     private void End(in PendingMutation pending, Mutation mutation, Errno status, bool isLeased)
     {
         RenamedFiles renamed = _updater.End(pending, mutation, status, isLeased);

@@ -108,7 +108,13 @@ internal sealed class OpenInode(CachedInode cached)
     {
         OpenCount += step;
         WasOpenTwice |= OpenCount > 1;
-        MappableCount += file.IsMappable ? step : 0;
-        TruncatingCount += file.Truncates ? step : 0;
+        if (file.IsMappable)
+        {
+            MappableCount += step;
+        }
+        if (file.Truncates)
+        {
+            TruncatingCount += step;
+        }
     }
 }

@@ -30,26 +30,27 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
     /// <summary>Sends a read request whose reply is not cached.</summary>
     /// <param name="body">Receives the reply's body.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<InvokeResult> ReadAsync(OpBuffer request, Memory<byte> body, CallToken? call)
+    public async ValueTask<InvokeResult> ReadAsync(OpBuffer request, Memory<byte> body, CallToken? call,
+        Delivery delivery = Delivery.Normal)
     {
         if (!(DependsOnOneFile(request.Op) ? IsFlushedFor(request.File) : IsFlushed))
         {
             await FlushAsync();
         }
-        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: true, body, call);
+        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: true, body, call, delivery);
         rpc.Return(request);
         return result;
     }
 
     /// <summary>Sends a control request: one that is ordered, but changes nothing that is cached.</summary>
-    public async ValueTask<Errno> ControlAsync(OpBuffer request, CallToken? call)
+    public async ValueTask<Errno> ControlAsync(OpBuffer request, Delivery delivery)
     {
         // The heartbeat does not depend on any mutation.
         if (request.Op != FileOp.KeepOpen && !IsFlushed)
         {
             await FlushAsync();
         }
-        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, call);
+        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, null, delivery);
         rpc.Return(request);
         return result.Status;
     }
@@ -62,7 +63,7 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
             await FlushAsync();
         }
         InvokeResult result =
-            await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, CallToken.Priority);
+            await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, call: null, Delivery.Priority);
         var reply = LockReply.Read(result.Status, request.Result(result));
         rpc.Return(request);
         return reply;

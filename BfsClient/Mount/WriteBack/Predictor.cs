@@ -286,7 +286,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         {
             file.Mode = FileRules.ModeOnceWritten(file.Mode, cred.Uid);
         }
-        inode.Holes = holes;
+        inode.StoreHoles(holes);
         delegation.Clock.Note(file.CtimeNanos);
         return new MutationResult(default, default, IsOrphaned: false, file, default);
     }
@@ -318,15 +318,27 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
             file.Uid = set.Uid;
             quotas.Invalidate(set.Uid);
         }
-        file.Gid = (mask & SetAttrMask.Gid) != 0 ? set.Gid : file.Gid;
-        file.Mode = (mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0 ? FileRules.ModeOnceGiven(file.Mode) : file.Mode;
-        file.Mode = (mask & SetAttrMask.Mode) != 0
-            ? FileRules.ModeOnceSet(file.Mode, set.Mode, cred.Uid, cred.IsInGroup(file.Gid)) : file.Mode;
-        file.AtimeNanos = (mask & SetAttrMask.AtimeNow) != 0 ? time.DateNanos : (mask & SetAttrMask.Atime) != 0
-            ? set.AtimeNanos : file.AtimeNanos;
-        file.MtimeNanos = (mask & (SetAttrMask.Size | SetAttrMask.MtimeNow)) != 0 ? time.DateNanos : file.MtimeNanos;
-        file.MtimeNanos = (mask & (SetAttrMask.Mtime | SetAttrMask.MtimeNow)) == SetAttrMask.Mtime
-            ? set.MtimeNanos : file.MtimeNanos;
+        if ((mask & SetAttrMask.Gid) != 0)
+        {
+            file.Gid = set.Gid;
+        }
+        if ((mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0)
+        {
+            file.Mode = FileRules.ModeOnceGiven(file.Mode);
+        }
+        if ((mask & SetAttrMask.Mode) != 0)
+        {
+            file.Mode = FileRules.ModeOnceSet(file.Mode, set.Mode, cred.Uid, cred.IsInGroup(file.Gid));
+        }
+        if ((mask & (SetAttrMask.Atime | SetAttrMask.AtimeNow)) != 0)
+        {
+            file.AtimeNanos = (mask & SetAttrMask.AtimeNow) != 0 ? time.DateNanos : set.AtimeNanos;
+        }
+        if ((mask & (SetAttrMask.Size | SetAttrMask.Mtime | SetAttrMask.MtimeNow)) != 0)
+        {
+            bool isGiven = (mask & (SetAttrMask.Mtime | SetAttrMask.MtimeNow)) == SetAttrMask.Mtime;
+            file.MtimeNanos = isGiven ? set.MtimeNanos : time.DateNanos;
+        }
         time.SetCtime(ref file);
         return new MutationResult(default, default, IsOrphaned: false, file, default);
     }

@@ -82,8 +82,12 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
         }
     }
 
-    private long Remaining(ulong limit, ulong used) =>
-        limit == 0 ? Unlimited : _areShared ? 0 : (long)limit - (long)used;
+    private long Remaining(ulong limit, ulong used) => limit switch
+    {
+        0 => Unlimited,
+        _ when _areShared => 0,
+        _ => (long)limit - (long)used,
+    };
 
     private bool Allows(ulong subject, int files, long blocks)
     {
@@ -111,7 +115,10 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
             long files = Remaining(quota.MostFiles, quota.Files);
             long blocks = Remaining(quota.MostBytes / BlockBytes, quota.Bytes / BlockBytes);
             (budget.LowFiles, budget.LowBlocks) = (files / 2, blocks / 2);
-            budget.NotBeforeMicros = _areShared ? long.MaxValue : budget.NotBeforeMicros;
+            if (_areShared)
+            {
+                budget.NotBeforeMicros = long.MaxValue;
+            }
             // Charges since the request count twice if the reply includes them, which errs on the safe side.
             (budget.Files, budget.Blocks) = (files - budget.TakenFiles, blocks - budget.TakenBlocks);
         }
@@ -124,11 +131,12 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
         writer.U64(subject);
         writer.U16(1);
         byte[] body = new byte[256];
-        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, CallToken.Background);
+        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, call: null, Delivery.Background);
         WireReader reader = new(body.AsSpan(0, result.BodyBytes));
         reader.U64();
         QuotaEntry next = QuotaEntry.Read(ref reader);
-        return result.Status != Errno.Ok ? null : reader.Ok && next.Subject == subject ? next : default(QuotaEntry);
+        QuotaEntry found = reader.Ok && next.Subject == subject ? next : default;
+        return result.Status == Errno.Ok ? found : null;
     }
 
     /// <summary>What is left to a subject, and what it has taken since its quota was requested.</summary>

@@ -7,6 +7,8 @@ namespace BfsClient.Mount.WriteBack;
 /// <summary>
 /// Chooses the inodes to request for a partial delegation, from the mutations that had to wait for lack of them
 /// (<em>misses</em>), and backs off from those that other mounts use. Its choices affect only speed.
+/// It wants <em>singles</em>, inodes that were missed repeatedly, and the cached inodes of one <em>tree</em>, the
+/// directory in which a program is working through existing files.
 /// </summary>
 /// <param name="nowMicros">A monotonic clock.</param>
 internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long> nowMicros)
@@ -53,9 +55,12 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
 
     public bool HasAny => _singles.Count > 0 || IsTreeWanted;
 
-    private bool IsTreeWanted => (_treeMisses >= MinMisses || (_requestsAhead && NewlyListed >= MinAhead))
-        && nowMicros() - _treeMissMicros < SoonMicros && nowMicros() >= DemandOf(_tree).NotBeforeMicros
-        && (NewlyListed > 0 || nowMicros() >= _nextSearchMicros || !held.Contains(_tree));
+    private bool IsTreeWanted => HasTreeDemand && nowMicros() - _treeMissMicros < SoonMicros
+        && nowMicros() >= DemandOf(_tree).NotBeforeMicros && MayFindMoreInTree;
+
+    private bool HasTreeDemand => _treeMisses >= MinMisses || (_requestsAhead && NewlyListed >= MinAhead);
+
+    private bool MayFindMoreInTree => NewlyListed > 0 || nowMicros() >= _nextSearchMicros || !held.Contains(_tree);
 
     private long NewlyListed => inodes.Listed - _searchedListed;
 
@@ -70,7 +75,10 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
             return false;
         }
         NoteTreeMiss(removal.File, isDeep: removal.Op == FileOp.Rmdir);
-        _treeMisses = wasRecalled ? MinMisses : _treeMisses;
+        if (wasRecalled)
+        {
+            _treeMisses = MinMisses;
+        }
         return IsTreeWanted;
     }
 
@@ -160,11 +168,15 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     {
         if (_demands.TryGetValue(file, out Demand? demand))
         {
-            demand.BackoffMicros = nowMicros() - demand.GrantedMicros < UsefulMicros ? demand.BackoffMicros : 0;
+            if (nowMicros() - demand.GrantedMicros >= UsefulMicros)
+            {
+                demand.BackoffMicros = 0;
+            }
             BackOff(demand);
         }
     }
 
+    /// <summary>Delays the next request for an inode; twice as long as last time, if that was recently.</summary>
     private void BackOff(Demand demand)
     {
         bool isRepeat = nowMicros() - SoonMicros < demand.NotBeforeMicros;
@@ -194,7 +206,8 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         }
         Demand demand = DemandOf(file);
         long now = nowMicros();
-        (demand.Misses, demand.MissMicros) = ((now - demand.MissMicros < SoonMicros ? demand.Misses : 0) + weight, now);
+        int recent = now - demand.MissMicros < SoonMicros ? demand.Misses : 0;
+        (demand.Misses, demand.MissMicros) = (recent + weight, now);
         if (demand.Misses >= MinMisses && now >= demand.NotBeforeMicros && _singles.Count < MaxSingles
             && !_singles.Contains(file))
         {
@@ -217,13 +230,17 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         NoteMiss(file);
     }
 
+    /// <summary>Widens the tree to contain a directory; after a pause, or far from it, begins a new tree.</summary>
     private void NoteTreeMiss(FileHandle directory, bool isDeep)
     {
         long now = nowMicros();
         // A program that has listed its way down, like rm -r, will go on in the rest of that tree.
         FileHandle top = PathUpFrom(directory)
             .TakeWhile(at => now - inodes.Find(at)?.ListedMicros < SoonMicros).LastOrDefault();
-        (directory, isDeep) = top == default || top == directory ? (directory, isDeep) : (top, true);
+        if (top != default && top != directory)
+        {
+            (directory, isDeep) = (top, true);
+        }
         FileHandle common = now - _treeMissMicros < SoonMicros ? CommonAncestor(_tree, directory) : default;
         if (common == default)
         {
@@ -233,7 +250,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         {
             (_tree, _isDeep) = (common, _isDeep || common != _tree || common != directory);
         }
-        // Below the root are everybody's directories.
+        // The root's subdirectories are left alone: other mounts work there.
         _isDeep = (_isDeep || isDeep) && _tree != FileHandle.Root;
         (_treeMisses, _treeMissMicros) = (_treeMisses + 1, now);
     }
@@ -282,16 +299,12 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private sealed class Demand
     {
         public int Misses { get; set; }
-
         public long MissMicros { get; set; } = long.MinValue / 2;
-
         public long GrantedMicros { get; set; } = long.MinValue / 2;
-
         public long BackoffMicros { get; set; }
-
         public long NotBeforeMicros { get; set; } = long.MinValue;
 
-        /// <summary>Its last request was.</summary>
+        /// <summary>The last request for this inode was refused.</summary>
         public bool IsRefused { get; set; }
     }
 }

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
@@ -193,9 +194,9 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
             _bundles.Push(bundle);
             return false;
         }
-        WriteMutation write = new(bundle);
+        WriteMutation write = new(bundle) { Delivery = Delivery.Durable };
         ValueTask done = inode.Writes.WhenDone()!.Task;
-        work.Start(SendAsync(inode, write, CallToken.Durable));
+        work.Start(SendAsync(inode, write));
         await done;
         return write.IsDurable;
     }
@@ -216,7 +217,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         foreach ((OpenInode inode, int errors, Task drained) in waits)
         {
             await drained;
-            error = inode.Writes.ErrorCount == errors ? error : inode.Writes.LastError;
+            if (inode.Writes.ErrorCount != errors)
+            {
+                error = inode.Writes.LastError;
+            }
         }
         return error;
     }
@@ -240,7 +244,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         WriteBundle bundle = RentBundle();
         while (inode.Writes.TryNext(bundle, PolicyFor(inode)))
         {
-            work.Start(SendAsync(inode, new WriteMutation(bundle), call: null));
+            work.Start(SendAsync(inode, new WriteMutation(bundle)));
             bundle = RentBundle();
         }
         _bundles.Push(bundle);
@@ -272,16 +276,19 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     private WriteBundle RentBundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask SendAsync(OpenInode inode, WriteMutation write, CallToken? call)
+    private async ValueTask SendAsync(OpenInode inode, WriteMutation write)
     {
         (WriteBundle bundle, uint setId) = (write.Bundle, inode.SetId);
-        Errno error = await (write.IsBulk ? SendBulkAsync(inode, write) : leases.MutateAsync(inode, write, call));
+        Errno error = await (write.IsBulk ? SendBulkAsync(inode, write) : leases.MutateAsync(inode, write, null));
         inode.Writes.Remove(bundle, error);
         if (error != Errno.Ok)
         {
             Failures++;
         }
-        _ = inode.Writes.IsEmpty && _dirty.Remove(inode);
+        if (inode.Writes.IsEmpty)
+        {
+            _dirty.Remove(inode);
+        }
         DirtyBytes -= bundle.DataBytes;
         bundle.Recycle(_pool);
         _bundles.Push(bundle);
@@ -316,7 +323,8 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     {
         _bulkInFlight++;
         // It takes too long for the relay to spin.
-        Errno error = await leases.MutateAsync(inode, write, CallToken.Background);
+        write.Delivery = Delivery.Background;
+        Errno error = await leases.MutateAsync(inode, write, call: null);
         if (error is Errno.ENOSPC or Errno.EDQUOT)
         {
             error = Errno.Ok;
@@ -325,7 +333,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
                 WriteBundle single = new();
                 single.TryAdd(piece);
                 Errno status = await leases.MutateAsync(inode, new WriteMutation(single), call: null);
-                error = status == Errno.Ok ? error : status;
+                if (status != Errno.Ok)
+                {
+                    error = status;
+                }
             }
         }
         _bulkInFlight--;

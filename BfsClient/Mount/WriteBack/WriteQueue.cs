@@ -124,9 +124,18 @@ internal sealed class WriteQueue
             return false;
         }
         bool expectsMore = _inFlight > 0 || _pieces[^1].EndsWithPage || ExpectsSync;
-        if (bulk is { } policy && TryRun(bundle, policy, expectsMore))
+        if (bulk is { } policy)
         {
-            return !bundle.IsEmpty;
+            (int end, int bytes) = FindRun();
+            if (expectsMore && MayGrow(end, bytes))
+            {
+                return false;
+            }
+            (end, bytes) = WithoutPartialBlock(end, bytes);
+            if (IsWorthBulk(end, bytes, policy.IsHeld))
+            {
+                return TryTakeRun(bundle, end, policy.MayStart);
+            }
         }
         bool coalesces = expectsMore && !FillsOperation();
         while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], coalesces) && bundle.TryAdd(_pieces[_inFlight]))
@@ -134,8 +143,12 @@ internal sealed class WriteQueue
             _pieces[_inFlight].InFlight = true;
             _inFlight++;
         }
-        _operations += bundle.IsEmpty ? 0 : 1;
-        return !bundle.IsEmpty;
+        if (bundle.IsEmpty)
+        {
+            return false;
+        }
+        _operations++;
+        return true;
     }
 
     /// <summary>Takes all pieces if none is in flight, and one ordinary operation can carry them.</summary>
@@ -153,9 +166,9 @@ internal sealed class WriteQueue
         return true;
     }
 
-    /// <summary>Takes the run of adjoining pieces that is next, unless it has to wait.</summary>
-    /// <returns>False if it is too short for a bulk Write.</returns>
-    private bool TryRun(WriteBundle bundle, BulkPolicy policy, bool expectsMore)
+    /// <summary>The run: the next unsent pieces, as far as they adjoin and fit one bulk Write.</summary>
+    /// <returns>The index after its last piece, and its length.</returns>
+    private (int End, int Bytes) FindRun()
     {
         (int end, int bytes) = (_inFlight, 0);
         while (end < _pieces.Count && _pieces[end].Number != Incomplete
@@ -164,40 +177,49 @@ internal sealed class WriteQueue
         {
             bytes += _pieces[end++].DataBytes;
         }
-        if (end == _pieces.Count && bytes < FileLimits.MaxBulkWriteBytes && expectsMore
-            && _pieces[_inFlight].Number > _dueNumber)
-        {
-            return true;
-        }
-        // The replicas count an operation's blocks from its end, so a partial last block goes separately.
+        return (end, bytes);
+    }
+
+    /// <summary>Whether the next write could extend the run, which is not due yet.</summary>
+    private bool MayGrow(int end, int bytes) =>
+        end == _pieces.Count && bytes < FileLimits.MaxBulkWriteBytes && _pieces[_inFlight].Number > _dueNumber;
+
+    /// <summary>The replicas count a Write's blocks from its end, so a partial last block goes separately.</summary>
+    private (int End, int Bytes) WithoutPartialBlock(int end, int bytes)
+    {
         while (end > _inFlight && _pieces[end - 1] is { Appends: false, EndsWithPage: false })
         {
             bytes -= _pieces[--end].DataBytes;
         }
-        if (bytes < MinBulkBytes || (policy.IsHeld && bytes < MinUnpredictedBytes
-            && _pieces[end - 1].End <= BlockPrediction.MaxWrittenBytes))
-        {
-            return false;
-        }
+        return (end, bytes);
+    }
+
+    private bool IsWorthBulk(int end, int bytes, bool isHeld) => bytes >= MinBulkBytes
+        && !(isHeld && bytes < MinUnpredictedBytes && _pieces[end - 1].End <= BlockPrediction.MaxWrittenBytes);
+
+    /// <returns>False if the run must wait: for a piece in flight that it overlaps, or for a bulk slot.</returns>
+    private bool TryTakeRun(WriteBundle bundle, int end, bool mayStart)
+    {
         ReadOnlySpan<WritePiece> run = CollectionsMarshal.AsSpan(_pieces)[_inFlight..end];
         foreach (WritePiece piece in run)
         {
             if (ConflictsWithSent(piece))
             {
                 _waitsToAppend = piece.Appends;
-                return true;
+                return false;
             }
         }
-        WaitsForBulk = !policy.MayStart;
-        if (policy.MayStart)
+        if (!mayStart)
         {
-            foreach (WritePiece piece in run)
-            {
-                bundle.AddToRun(piece);
-                piece.InFlight = true;
-            }
-            (_inFlight, _operations, _bulkOperations) = (end, _operations + 1, _bulkOperations + 1);
+            WaitsForBulk = true;
+            return false;
         }
+        foreach (WritePiece piece in run)
+        {
+            bundle.AddToRun(piece);
+            piece.InFlight = true;
+        }
+        (_inFlight, _operations, _bulkOperations) = (end, _operations + 1, _bulkOperations + 1);
         return true;
     }
 
@@ -224,11 +246,15 @@ internal sealed class WriteQueue
     {
         foreach (WritePiece piece in bundle.Pieces)
         {
-            BfsAssert.That(piece.InFlight && _pieces.Remove(piece));
+            bool wasQueued = _pieces.Remove(piece);
+            BfsAssert.That(wasQueued && piece.InFlight);
         }
         _inFlight -= bundle.Pieces.Count;
         _operations--;
-        _bulkOperations -= bundle.IsBulk ? 1 : 0;
+        if (bundle.IsBulk)
+        {
+            _bulkOperations--;
+        }
         if (error != Errno.Ok)
         {
             Fail(error);

@@ -3,13 +3,16 @@ namespace BfsTests.Mounted.InProcess;
 /// <summary>O_APPEND on the real kernel; scripts/kernel-trial.sh runs these on one before Linux 6.6.</summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class MountedAppendTests
+public sealed class MountedAppendTests : IDisposable
 {
+    private readonly TestDrive _service = new() { FollowsWallClock = true };
+
+    public void Dispose() => _service.Dispose();
+
     [MountedFact]
     public void Appended_files_can_be_mapped_and_show_what_is_appended()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive drive = new(snfsd.As(0));
+        using MountedDrive drive = new(_service[0]);
         Assert.Equal("Xbcd Xbcd Xbcde\n", drive.Run("""
             python3 -I - <<'END'
             import mmap, os
@@ -32,8 +35,7 @@ public sealed class MountedAppendTests
     [MountedFact]
     public void Lines_that_two_mounts_append_at_once_stay_whole()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive first = new(snfsd.As(0), turns: 1), second = new(snfsd.As(1), turns: 2);
+        using MountedDrive first = new(_service[0], turns: 1), second = new(_service[1], turns: 2);
         Assert.Equal("right\n", first.Run($$"""
             python3 -I - <<'END'
             import os

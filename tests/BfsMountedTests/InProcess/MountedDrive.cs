@@ -24,7 +24,7 @@ internal sealed class MountedDrive : IDisposable
     private EventLoop? _loop;
     private volatile bool _abandoned;
 
-    public MountedDrive(Executor execute, string options = "", int turns = 0, bool viaHelper = false,
+    public MountedDrive(DriveClient client, string options = "", int turns = 0, bool viaHelper = false,
         string? directory = null)
     {
         if (Unavailable is { } reason)
@@ -34,7 +34,7 @@ internal sealed class MountedDrive : IDisposable
         Directory = directory ?? System.IO.Directory.CreateTempSubdirectory("bfs-mount-").FullName;
         Assert.True(MountOptions.TryParse(options, out MountOptions parsed, out string error), error);
         RelayOptions relayOptions = new(Directory, parsed) { ViaHelper = viaHelper };
-        _thread = new Thread(() => Serve(execute, turns, relayOptions)) { IsBackground = true, Name = "relay" };
+        _thread = new Thread(() => Serve(client, turns, relayOptions)) { IsBackground = true, Name = "relay" };
         _thread.Start();
         _mounted.Wait();
         if (!_result.Succeeded)
@@ -133,11 +133,11 @@ internal sealed class MountedDrive : IDisposable
         }
     }
 
-    private void Serve(Executor execute, int turns, RelayOptions options)
+    private void Serve(DriveClient client, int turns, RelayOptions options)
     {
         using EventLoop loop = new();
         _loop = loop;
-        _invoker = new TestInvoker(loop, execute, slots: 64, turns, options.Mount.SoftTimeoutMillis * 1000);
+        _invoker = new TestInvoker(loop, client, slots: 64, turns, options.Mount.SoftTimeoutMillis * 1000);
         _relay = new Relay(_invoker, loop, options);
         _result = _relay.Mount();
         _mounted.Set();

@@ -3,7 +3,7 @@ namespace BfsTests.Mounted.InProcess;
 /// <summary>Ordinary programs on snapshots, through the real kernel.</summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public class MountedSnapshotTests
+public sealed class MountedSnapshotTests : IDisposable
 {
     /// <summary>Defines "refused ERROR COMMAND...".</summary>
     private const string Refused = """
@@ -14,18 +14,21 @@ public class MountedSnapshotTests
 
         """;
 
+    private readonly TestDrive _service = new() { FollowsWallClock = true };
+
+    public void Dispose() => _service.Dispose();
+
     [MountedFact]
     public void Programs_read_snapshots_and_cannot_change_them()
     {
-        using SnfsdDrive service = new();
-        using MountedDrive live = new(service.As(0), "xattr");
+        using MountedDrive live = new(_service[0], "xattr");
         live.Run("""
             mkdir -p t/d; echo old > t/f; ln t/f t/d/hard; ln -s f t/soft; chmod 640 t/f
             head -c 700000 /dev/urandom > t/big; cp /bin/echo t/echo; cp -a t expected; test ! -e .snapshots
             """);
-        uint first = service.TakeSnapshot("a");
+        uint first = _service.TakeSnapshot("a");
         live.Run("echo new > t/f; rm t/big");
-        service.TakeSnapshot("b");
+        _service.TakeSnapshot("b");
         live.Run(Refused + """
             s=.snapshots/a/t
             diff -r --no-dereference $s expected; test "$(ls -A | xargs)" = "expected t"
@@ -42,29 +45,29 @@ public class MountedSnapshotTests
             refused cross-device ln $s/f t/g; refused exists mkdir .snapshots
             """);
 
-        using MountedDrive backup = new(service.As(1), "snapshot=a");
+        using MountedDrive backup = new(_service[1], "snapshot=a");
         backup.Run(Refused + $"""
             diff -r --no-dereference t expected; test "$(ls -a | xargs)" = ". .. expected t"; test ! -e .snapshots
             test $(stat -c %i t/f) = $(stat -c %i '{live.Directory}/t/f'); test ! -w t/f; refused Read-only touch t/f
             """);
-        service.DeleteSnapshot(first);
+        _service.DeleteSnapshot(first);
         MountedDrive.RunElsewhere(Refused
             + $"f='{backup.Directory}/t/f'; while cat $f > /dev/null 2>&1; do sleep 0.1; done; refused Stale cat $f");
         Assert.Equal("", backup.Unmount());
         Assert.Equal("the drive has no snapshot named 'a'; bfs snapshot list shows those that it has",
-            Assert.Throws<InvalidOperationException>(() => new MountedDrive(service.As(1), "snapshot=a",
+            Assert.Throws<InvalidOperationException>(() => new MountedDrive(_service[1], "snapshot=a",
                 directory: backup.Directory)).Message);
     }
 
     [MountedFact]
     public void A_drive_that_snapshots_have_filled_refuses_changes_and_can_be_read()
     {
-        using SnfsdDrive service = new(16 << 20);
+        using TestDrive small = new(16 << 20) { FollowsWallClock = true };
         string seen;
-        using (MountedDrive drive = new(service.As(0)))
+        using (MountedDrive drive = new(small[0]))
         {
             drive.Run("head -c 2000000 /dev/zero > zeros; echo small > small");
-            service.TakeSnapshot("a");
+            small.TakeSnapshot("a");
             seen = drive.Run(Refused + """
                 refused "No space" cp /dev/zero filler
                 cat zeros > /dev/null
@@ -73,7 +76,7 @@ public class MountedSnapshotTests
                 """);
             Assert.Equal("", drive.Unmount());
         }
-        using MountedDrive again = new(service.As(0));
+        using MountedDrive again = new(small[0]);
         // No cache has kept what was refused.
         Assert.Equal(seen, again.Run("cksum zeros"));
         again.Run("test $(cat small) = small; sync small; rm filler; chmod 600 small; echo more >> small");

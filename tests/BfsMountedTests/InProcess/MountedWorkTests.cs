@@ -8,10 +8,14 @@ namespace BfsTests.Mounted.InProcess;
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public class MountedWorkTests
+public sealed class MountedWorkTests : IDisposable
 {
+    private readonly TestDrive _service = new(1L << 30) { FollowsWallClock = true };
+
+    public void Dispose() => _service.Dispose();
+
     [MountedFact]
-    public void ArchivesUnpackEqual() => OnADrive("""
+    public void Archives_unpack_equal() => OnADrive("""
         mkdir /tmp/bfs-tree-$$; trap 'rm -rf /tmp/bfs-tree-$$' EXIT
         for d in $(seq 20); do mkdir /tmp/bfs-tree-$$/d$d; for f in $(seq 20); do
           head -c $((RANDOM * d / 8)) /dev/urandom > /tmp/bfs-tree-$$/d$d/f$f; done; ln -s f1 /tmp/bfs-tree-$$/d$d/link; done
@@ -26,7 +30,7 @@ public class MountedWorkTests
         """);
 
     [MountedFact]
-    public void GitWorks() => OnADrive("""
+    public void Git_works() => OnADrive("""
         export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@b GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@b HOME=$PWD
         git init -q r; cd r
         for i in $(seq 40); do echo "line $i" >> a; echo $i > f$i; git add .; git commit -qm "commit $i"; done
@@ -36,7 +40,7 @@ public class MountedWorkTests
         """);
 
     [MountedFact]
-    public void CompilersAndMapsWork() => OnADrive("""
+    public void Compilers_and_maps_work() => OnADrive("""
         for i in $(seq 12); do echo "int f$i(void) { return $i; }" > f$i.c; done
         { for i in $(seq 12); do echo "int f$i(void);"; done; echo 'int main(void) { int s = 0;'
           for i in $(seq 12); do echo "s += f$i();"; done; echo 'return s == 78 ? 0 : 1; }'; } > main.c
@@ -49,7 +53,7 @@ public class MountedWorkTests
     [InlineData("strict", "DELETE")]
     [InlineData("", "WAL")]
     [InlineData("strict", "WAL")]
-    public void SqliteWorks(string options, string journal) => OnADrive($$"""
+    public void Sqlite_works(string options, string journal) => OnADrive($$"""
         sqlite3 db 'PRAGMA journal_mode={{journal}}; CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT);' >/dev/null
         { echo 'BEGIN;'; for i in $(seq 2000); do echo "INSERT INTO t(b) VALUES('row $i');"; done; echo 'COMMIT;'; } | sqlite3 db
         for i in $(seq 20); do sqlite3 db "INSERT INTO t(b) VALUES('single $i'); DELETE FROM t WHERE a = $i;"; done
@@ -60,7 +64,7 @@ public class MountedWorkTests
     [InlineData("")]
     [InlineData("strict")]
     [Trait("Category", "Long")]
-    public void LargeAndSparseFiles(string options) => OnADrive("""
+    public void Large_and_sparse_files_keep_their_data(string options) => OnADrive("""
         head -c 100000000 /dev/urandom > /tmp/bfs-big-$$; trap 'rm -f /tmp/bfs-big-$$' EXIT
         cp /tmp/bfs-big-$$ big; cmp big /tmp/bfs-big-$$; test "$(stat -c %s big)" = 100000000
         dd if=/tmp/bfs-big-$$ of=odd bs=12345 status=none; cmp odd /tmp/bfs-big-$$
@@ -74,7 +78,7 @@ public class MountedWorkTests
         """, options);
 
     [MountedFact]
-    public void RangesOfZerosHaveRoomAndMayMakeAFileLonger() => OnADrive("""
+    public void Ranges_of_zeros_have_room_and_may_make_a_file_longer() => OnADrive("""
         head -c 40000 /dev/urandom > before; cp before f
         fallocate --zero-range --offset 5000 --length 30000 --keep-size f; test $(stat -c %s f) = 40000
         { head -c 5000 before; head -c 30000 /dev/zero; tail -c 5000 before; } | cmp - f; test $(stat -c %b f) = 80
@@ -83,7 +87,7 @@ public class MountedWorkTests
         """);
 
     [MountedFact]
-    public void ManyFilesInOneDirectory() => OnADrive("""
+    public void Many_files_in_one_directory_are_listed_changed_and_removed() => OnADrive("""
         mkdir d; cd d; seq 5000 | xargs touch; test $(ls | wc -l) = 5000; test $(find . -type f | sort -u | wc -l) = 5000
         ls -l | tail -n +2 | wc -l | grep -qx 5000; find . -name '*7' -exec chmod 600 {} +
         test $(find . -perm 600 | wc -l) = 500; find . -type f -name '*1' -delete; test $(ls | wc -l) = 4500
@@ -91,7 +95,7 @@ public class MountedWorkTests
         """);
 
     [MountedFact]
-    public void UnlinkedFilesStayUsable() => OnADrive("""
+    public void Unlinked_files_stay_usable() => OnADrive("""
         echo content > a; exec 3<a 4>>a; rm a; echo more >&4; test "$(cat <&3)" = "$(printf 'content\nmore')"
         test ! -e a; echo new > a; exec 3<&- 4>&-; test "$(cat a)" = new
         echo one > b; exec 3<b; echo two > c; mv c b; test "$(cat <&3)" = one; test "$(cat b)" = two; exec 3<&-
@@ -99,7 +103,7 @@ public class MountedWorkTests
         """);
 
     [MountedFact]
-    public void ParallelWritersOfOneFile() => OnADrive("""
+    public void Parallel_writers_of_one_file_lose_nothing() => OnADrive("""
         truncate -s 8000000 f
         for i in 0 1 2 3 4 5 6 7; do (head -c 1000000 /dev/zero | tr '\0' "$i" | dd of=f bs=7777 seek=$((i * 1000000)) oflag=seek_bytes conv=notrunc status=none) & done; wait
         for i in 0 1 2 3 4 5 6 7; do head -c 1000000 /dev/zero | tr '\0' "$i"; done | cmp - f
@@ -108,10 +112,10 @@ public class MountedWorkTests
         """);
 
     [MountedFact]
-    public void AFullDriveSaysSoAndLosesNothing()
+    public void A_full_drive_says_so_and_loses_nothing()
     {
-        using SnfsdDrive snfsd = new(16 << 20);
-        using MountedDrive drive = new(snfsd.As(0), turns: 1);
+        using TestDrive small = new(16 << 20) { FollowsWallClock = true };
+        using MountedDrive drive = new(small[0], turns: 1);
         drive.Run("""
             head -c 1000000 /dev/urandom > kept; sum=$(sha256sum < kept)
             ! dd if=/dev/urandom of=full bs=64k 2> err.txt || exit 1; grep -q 'No space left' err.txt 
@@ -121,10 +125,9 @@ public class MountedWorkTests
     }
 
     [MountedFact]
-    public void PermissionsHoldForOthers()
+    public void Permissions_hold_for_others()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive drive = new(snfsd.As(0), "allow_other", turns: 1);
+        using MountedDrive drive = new(_service[0], "allow_other", turns: 1);
         drive.Run("""
             chmod 755 .; mkdir -m 750 shared; chgrp 4242 shared; echo x > shared/f; mkdir -m 1777 open
             as() { setpriv --reuid "$1" --regid "$2" --groups "$3" bash -c "$4"; }
@@ -139,11 +142,10 @@ public class MountedWorkTests
     }
 
     [MountedFact]
-    public void WhatOneMountClosesTheOtherOpens()
+    public void An_open_sees_what_another_mount_has_closed()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive first = new(snfsd.As(0), "attr_timeout=3600", turns: 1);
-        using MountedDrive second = new(snfsd.As(1), "attr_timeout=3600", turns: 2);
+        using MountedDrive first = new(_service[0], "attr_timeout=3600", turns: 1);
+        using MountedDrive second = new(_service[1], "attr_timeout=3600", turns: 2);
         first.Run("echo 0 > f; mkdir d");
         for (int i = 1; i < 15; i++)
         {
@@ -158,11 +160,10 @@ public class MountedWorkTests
 
     /// <summary>The kernel believes that the file ends where it did when it last asked.</summary>
     [MountedFact]
-    public void AppendsInTurnsWithAnotherMountOverwriteNothing()
+    public void Appends_in_turns_with_another_mount_overwrite_nothing()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive first = new(snfsd.As(0), "attr_timeout=3600,entry_timeout=3600", turns: 1);
-        using MountedDrive second = new(snfsd.As(1), "attr_timeout=3600,entry_timeout=3600", turns: 2);
+        using MountedDrive first = new(_service[0], "attr_timeout=3600,entry_timeout=3600", turns: 1);
+        using MountedDrive second = new(_service[1], "attr_timeout=3600,entry_timeout=3600", turns: 2);
         // A shell that appends asks for the end before.
         const string add = "add() { printf $1 | dd of=f oflag=append conv=notrunc status=none; }; ";
         first.Run("printf 0 > f; stat f");
@@ -209,11 +210,10 @@ public class MountedWorkTests
 
     /// <summary>The kernel does not ask for a file's end when it copies without showing the program the data.</summary>
     [MountedFact]
-    public void WhatAnotherMountHasAddedIsCopiedToo()
+    public void Sendfile_copies_what_another_mount_has_added()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive first = new(snfsd.As(0), "attr_timeout=3600,entry_timeout=3600", turns: 1);
-        using MountedDrive second = new(snfsd.As(1), "attr_timeout=3600,entry_timeout=3600", turns: 2);
+        using MountedDrive first = new(_service[0], "attr_timeout=3600,entry_timeout=3600", turns: 1);
+        using MountedDrive second = new(_service[1], "attr_timeout=3600,entry_timeout=3600", turns: 2);
         first.Run("""
             cat > copy.c <<'EOF'
             #include <fcntl.h>
@@ -236,11 +236,10 @@ public class MountedWorkTests
     }
 
     [MountedFact]
-    public void WhatIsWrittenInMemoryAfterAnUnmountingArrives()
+    public void Mapped_writes_after_a_lazy_unmount_arrive()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive first = new(snfsd.As(0), turns: 1);
-        using MountedDrive second = new(snfsd.As(1), turns: 1);
+        using MountedDrive first = new(_service[0], turns: 1);
+        using MountedDrive second = new(_service[1], turns: 1);
         // From outside: a working directory on the drive would keep it busy.
         MountedDrive.RunElsewhere($"cd /tmp; drive='{first.Directory}'\n" + """
             trap 'rm -f bfs-map-$$*' EXIT
@@ -267,10 +266,9 @@ public class MountedWorkTests
     }
 
     [MountedFact]
-    public void TruncationThroughAnOpenFileUsesTheOpenersCredentials()
+    public void Truncation_through_an_open_file_uses_the_opener_s_credentials()
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive drive = new(snfsd.As(0), "allow_other", turns: 1);
+        using MountedDrive drive = new(_service[0], "allow_other", turns: 1);
         drive.Run("""
             chmod 755 .; echo text > f; chgrp 4242 f; chmod 060 f
             cat > t.c <<'EOF'
@@ -299,7 +297,7 @@ public class MountedWorkTests
     /// before.
     /// </summary>
     [MountedFact]
-    public void NoOpeningSeesLessThanWasClosedBeforeIt()
+    public void No_opening_sees_less_than_was_closed_before_it()
     {
         const string program = """
             #include <fcntl.h>
@@ -350,39 +348,30 @@ public class MountedWorkTests
               return failed != 0;
             }
             """;
-        using SnfsdDrive snfsd = new();
-        using MountedDrive first = new(snfsd.As(0), turns: 1);
-        using MountedDrive second = new(snfsd.As(1), "entry_timeout=0", turns: 2);
+        using MountedDrive first = new(_service[0], turns: 1);
+        using MountedDrive second = new(_service[1], "entry_timeout=0", turns: 2);
         first.Run($"cat > p.c <<'END'\n{program}\nEND\ngcc -O1 -o p p.c; ./p $PWD/f {second.Directory}/f");
     }
 
     [MountedFact]
-    public void AnUnmountFreesWhatWasHeldOpen()
+    public void An_unmount_frees_what_was_held_open()
     {
-        using SnfsdDrive snfsd = new();
         string before;
-        using (MountedDrive drive = new(snfsd.As(0), turns: 1))
+        using (MountedDrive drive = new(_service[0], turns: 1))
         {
             before = drive.Run("df --output=avail . | tail -1");
             drive.Run("head -c 5000000 /dev/urandom > f; exec 3< f; rm f; sleep 0.1");
             Assert.Equal("", drive.Unmount());
         }
-        using MountedDrive again = new(snfsd.As(0), turns: 1);
+        using MountedDrive again = new(_service[0], turns: 1);
         Assert.Equal(before, again.Run("df --output=avail . | tail -1"));
     }
 
     [MountedFact]
-    public void OneOperationForEachStepOfASmallFile()
+    public void Each_step_on_a_small_file_is_one_operation()
     {
-        using SnfsdDrive snfsd = new();
-        List<FileOp> log = [];
-        Executor inner = snfsd.As(0);
-        int Record(ReadOnlySpan<byte> operation, Span<byte> result)
-        {
-            log.Add((FileOp)operation[0]);
-            return inner(operation, result);
-        }
-        using MountedDrive drive = new(Record);
+        List<FileOp> log = _service[0].Log;
+        using MountedDrive drive = new(_service[0]);
         drive.Run("mkdir d");
         log.Clear();
         drive.Run("echo x > d/f");
@@ -407,10 +396,9 @@ public class MountedWorkTests
         Assert.InRange(log.Count(o => o == FileOp.GetAttr), 0, 10);
     }
 
-    private static void OnADrive(string script, string options = "")
+    private void OnADrive(string script, string options = "")
     {
-        using SnfsdDrive snfsd = new();
-        using MountedDrive drive = new(snfsd.As(0), options, turns: 2);
+        using MountedDrive drive = new(_service[0], options, turns: 2);
         drive.Run(script);
         Assert.Equal("", drive.Unmount());
     }

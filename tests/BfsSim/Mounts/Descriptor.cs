@@ -174,9 +174,15 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
     private async Task<Outcome<T>> TouchAsync<T>(int record, Func<Task<Outcome<T>>> access)
     {
         Outcome<T> outcome = OffsetOf(record) < _mappedBytes ? await access() : FileCalls.BehindEnd;
-        return outcome.Error != FileCalls.BehindEnd ? outcome
-            : await StatAsync() is not Errno.Ok and var error ? error
-            : OffsetOf(record) < _mappedBytes ? await access() : FileCalls.BehindEnd;
+        if (outcome.Error != FileCalls.BehindEnd)
+        {
+            return outcome;
+        }
+        if (await StatAsync() is not Errno.Ok and var error)
+        {
+            return error;
+        }
+        return OffsetOf(record) < _mappedBytes ? await access() : FileCalls.BehindEnd;
     }
 
     private async Task<Outcome<bool>> ChangeAsync(string name, int first, int last, long value, Func<Task<Errno>> call)

@@ -182,7 +182,10 @@ internal sealed class MountNode : SimNode
         Invoker.Client.Tick(now);
         while (Kernel.Connection.Read() is { } request)
         {
-            DrainedMicros = IsDrained ? _events.NowMicros : DrainedMicros;
+            if (IsDrained)
+            {
+                DrainedMicros = _events.NowMicros;
+            }
             _lastRequestMicros = now.MonotonicMicros;
             if (MemoryMarshal.Read<FuseInHeader>(request).Opcode is FuseOpcode.Create or FuseOpcode.Mkdir
                 or FuseOpcode.Symlink or FuseOpcode.Link or FuseOpcode.Rename or FuseOpcode.Rename2

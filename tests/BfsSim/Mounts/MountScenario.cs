@@ -207,9 +207,12 @@ internal sealed record MountScenario
             Episodes = [.. Enumerable.Range(0, random.Choose(1, 1, 3))
                 .Select(_ => random.Choose(Enum.GetValues<Episode>()))],
             ReadingMount = reading,
-            Steps = [.. Steps.Select<Step[], Step[]>((steps, i) =>
-                i == reading ? [Step.Visit, Step.Visit, Step.Lock, Step.Open]
-                : steps.Length == 1 ? steps : [.. steps, Step.Open, Step.Write, Step.Write])],
+            Steps = [.. Steps.Select<Step[], Step[]>((steps, i) => steps switch
+            {
+                _ when i == reading => [Step.Visit, Step.Visit, Step.Lock, Step.Open],
+                [_] => steps,
+                _ => [.. steps, Step.Open, Step.Write, Step.Write],
+            })],
             SendfilesPerMille = random.Choose(0, 500),
             BackoffMicros = 20_000,
             RacedChange = reading is null ? null : random.Choose(s_racedChanges),

@@ -28,9 +28,13 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
             name.BeginChange(_tree.NewFile(name.Path));
         }
         FileHistory file = name.Current!.Content!;
-        OpenFlags flags = file.Discipline == Discipline.Appends ? OpenFlags.Append
-            : random.PerMille(100) ? OpenFlags.Exclusive
-            : !file.IsLocked && random.PerMille(2 * _tree.Scenario.TruncationsPerMille) ? OpenFlags.Truncate : default;
+        OpenFlags flags = file switch
+        {
+            { Discipline: Discipline.Appends } => OpenFlags.Append,
+            _ when random.PerMille(100) => OpenFlags.Exclusive,
+            { IsLocked: false } when random.PerMille(2 * _tree.Scenario.TruncationsPerMille) => OpenFlags.Truncate,
+            _ => default,
+        };
         Opening truncating = new(process.ToString(), process.Mount.Absences, file, _tree.NowMicros);
         for (int record = 0; flags == OpenFlags.Truncate && record < FileHistory.Records; record++)
         {

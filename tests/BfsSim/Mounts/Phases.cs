@@ -27,7 +27,10 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     public async Task<bool> TurnAsync(int mount)
     {
         await _paused[mount].UntilAsync(() => !MayRun(mount) || (_stepsLeft > 0 && (_only ?? mount) == mount));
-        _stepsLeft -= MayRun(mount) ? 1 : 0;
+        if (MayRun(mount))
+        {
+            _stepsLeft--;
+        }
         return MayRun(mount);
     }
 

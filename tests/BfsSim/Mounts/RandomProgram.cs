@@ -268,11 +268,13 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SnapshotCh
         }
     }
 
-    private Task ReadAsync(Descriptor file, int first, int last) =>
-        file.File.Discipline == Discipline.Appends ? file.ReadAppendedAsync()
-        : random.PerMille(_scenario.MapsPerMille) ? LoadAsync(file, first, last)
-        : file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last,
-            isSendfile: random.PerMille(_scenario.SendfilesPerMille));
+    private Task ReadAsync(Descriptor file, int first, int last) => file.File.Discipline switch
+    {
+        Discipline.Appends => file.ReadAppendedAsync(),
+        _ when random.PerMille(_scenario.MapsPerMille) => LoadAsync(file, first, last),
+        _ => file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last,
+            isSendfile: random.PerMille(_scenario.SendfilesPerMille)),
+    };
 
     private static async Task LoadAsync(Descriptor file, int first, int last)
     {
@@ -287,9 +289,12 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SnapshotCh
     {
         int record = random.Between(first, last);
         bool mayChangeAll = first == 0 && last == LastRecord;
-        return file.File.Discipline == Discipline.Appends ? (file.Appends ? file.WriteAsync(0) : Task.CompletedTask)
-            : mayChangeAll && random.PerMille(_scenario.TruncationsPerMille) ? file.TruncateAsync(record)
-            : mayChangeAll && file.File.IsLocked && random.PerMille(_scenario.MapsPerMille) ? file.StoreAsync(record)
-            : file.WriteAsync(record);
+        return file.File switch
+        {
+            { Discipline: Discipline.Appends } => file.Appends ? file.WriteAsync(0) : Task.CompletedTask,
+            _ when mayChangeAll && random.PerMille(_scenario.TruncationsPerMille) => file.TruncateAsync(record),
+            { IsLocked: true } when mayChangeAll && random.PerMille(_scenario.MapsPerMille) => file.StoreAsync(record),
+            _ => file.WriteAsync(record),
+        };
     }
 }

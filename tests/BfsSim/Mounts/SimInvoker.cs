@@ -96,12 +96,10 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {
         const int headBytes = 12, delegateBytes = 6;
-        operation = !IsOfEarlierRelease ? operation : (FileOp)operation[0] switch
+        if (IsOfEarlierRelease && (FileOp)operation[0] is FileOp.Recall or FileOp.Return or FileOp.Delegate)
         {
-            FileOp.Recall or FileOp.Return => operation[..headBytes],
-            FileOp.Delegate => operation[..(headBytes + delegateBytes)],
-            _ => operation,
-        };
+            operation = operation[..((FileOp)operation[0] == FileOp.Delegate ? headBytes + delegateBytes : headBytes)];
+        }
         if (!Client.TryInvoke(operation, kind, tag))
         {
             return false;

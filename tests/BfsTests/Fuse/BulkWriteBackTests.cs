@@ -10,8 +10,8 @@ public sealed class BulkWriteBackTests : IDisposable
 {
     private const int MiB = 1 << 20, HeadBytes = 29;
 
-    private readonly VolatileDrive _drive = new() { CarriesBulk = true };
-    private VolatileMount _mount = null!;
+    private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true, CarriesBulk = true };
+    private TimedMount _mount = null!;
 
     private int[] BulkData =>
         [.. _drive.OperationBytes.Where(bytes => bytes > Limits.MaxOperationBytes).Select(bytes => bytes - HeadBytes)];
@@ -20,7 +20,7 @@ public sealed class BulkWriteBackTests : IDisposable
 
     private OpenFile Start(bool delegates)
     {
-        _mount = new VolatileMount(_drive, delegates);
+        _mount = new TimedMount(_drive, delegates);
         _mount.WarmUp();
         return _mount.Create("file");
     }
@@ -37,7 +37,7 @@ public sealed class BulkWriteBackTests : IDisposable
 
     private void AssertStored(OpenFile file, ReadOnlySpan<byte> expected)
     {
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         byte[] read = new byte[expected.Length + 1];
         int count = _drive.Wait(other.Files.ReadAsync(other.Open(file.Handle, OpenMode.Read), 0, read, null)).Value;
         Assert.True(expected.SequenceEqual(read.AsSpan(0, count)));
@@ -76,7 +76,7 @@ public sealed class BulkWriteBackTests : IDisposable
         for (int round = 0; round < 20; round++)
         {
             // Operations in flight then execute in reverse order.
-            _drive.CutOff(0);
+            _drive[0].IsCutOff = true;
             for (int i = 0; i < 8; i++)
             {
                 byte[] data = Data(random.Next(1, random.Next(3) == 0 ? 5000 : MiB), random.Next());
@@ -85,7 +85,7 @@ public sealed class BulkWriteBackTests : IDisposable
                 Write(files[which], offset, data);
                 data.CopyTo(expected[which], offset);
             }
-            _drive.Reconnect(0);
+            _drive[0].Reconnect();
             Assert.Equal(Errno.Ok, _mount.Flush(files[round % 2]));
             _drive.Idle(0.05);
         }
@@ -112,7 +112,7 @@ public sealed class BulkWriteBackTests : IDisposable
     {
         OpenFile[] files = [Start(delegates: false), _mount.Create("second")];
         byte[] data = Data(12 * MiB);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         int end = 0;
         Task<Errno> last;
         do
@@ -125,7 +125,7 @@ public sealed class BulkWriteBackTests : IDisposable
         Assert.InRange(end / MiB, BulkLimits.MaxInFlight + 2, BulkLimits.MaxInFlight + 3);
         Assert.True(_mount.Files.WriteAsync(files[1], 0, data.AsSpan(0, MiB), keepSetId: false).AsTask().IsCompleted);
 
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, Errno.Ok), (_drive.Wait(new ValueTask<Errno>(last)), _mount.Flush(files[0])));
         AssertStored(files[0], data.AsSpan(0, end));
     }
@@ -136,7 +136,7 @@ public sealed class BulkWriteBackTests : IDisposable
         OpenFile log = Start(delegates: false);
         log = _mount.Open(log.Handle, OpenMode.Write | OpenMode.Append);
         byte[] data = Data(12 * MiB);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         int end = 0;
         Task<Errno> last;
         do
@@ -149,7 +149,7 @@ public sealed class BulkWriteBackTests : IDisposable
         // Only one is in flight.
         Assert.InRange(end / MiB, 3, 4);
 
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, Errno.Ok), (_drive.Wait(new ValueTask<Errno>(last)), _mount.Flush(log)));
         AssertStored(log, data.AsSpan(0, end));
     }
@@ -175,7 +175,7 @@ public sealed class BulkWriteBackTests : IDisposable
     public void Bulk_writes_that_wait_for_a_dead_holder_delay_no_return_of_a_locked_file(int mappedBytes)
     {
         using PartialHolders holders = new();
-        (VolatileDrive drive, VolatileMount writer) = (holders.Drive, holders.Mounts[0]);
+        (TestDrive drive, TimedMount writer) = (holders.Drive, holders.Mounts[0]);
         drive.CarriesBulk = true;
         OpenFile foreign = writer.Open(writer.Find("warm0", holders.Homes[1]).Value.Handle);
         drive.Idle(3);
@@ -187,7 +187,7 @@ public sealed class BulkWriteBackTests : IDisposable
         holders.Fill(0, "more", 8);
         OpenFile locked = writer.Create("locked", holders.Homes[0]);
         Assert.Equal(Errno.Ok, writer.Lock(locked));
-        drive.CutOff(1);
+        drive[1].IsCutOff = true;
 
         foreach ((OpenFile file, int bytes) in new[] { (foreign, 5 * MiB), (locked, MiB) })
         {
@@ -213,17 +213,17 @@ public sealed class BulkWriteBackTests : IDisposable
     {
         OpenFile file = Start(delegates: false);
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(file), _mount.Fsync(file)));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         Write(file, 0, Data(bytes));
         ValueTask<Errno> synced = _mount.Files.FsyncAsync(file);
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         OpenFile taken = other.Open(file.Handle);
         for (int i = 0; other.Lock(taken) != Errno.Ok; i++)
         {
             Assert.InRange(i, 0, 200);
             _drive.Idle(1);
         }
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, 0ul), (_drive.Wait(synced), other.Stat(file.Handle).SizeBytes));
     }
 
@@ -267,12 +267,12 @@ public sealed class BulkWriteBackTests : IDisposable
         byte[] data = Data(3 * MiB);
         Write(file, 0, data);
         Assert.Equal(Errno.Ok, _mount.Fsync(file));
-        int before = _drive.OperationsOf(0);
+        int before = _drive[0].Log.Count;
         data.AsSpan(8192, bytes).Clear();
         Write(file, 8192, new byte[bytes]);
-        Assert.Equal((Errno.Ok, before + 1), (_mount.Fsync(file), _drive.OperationsOf(0)));
+        Assert.Equal((Errno.Ok, before + 1), (_mount.Fsync(file), _drive[0].Log.Count));
         // The drive is clean, so sync(2) does not wait for the replicas.
-        Assert.Equal((Errno.Ok, before + 1), (_drive.Wait(_mount.Files.SyncFsAsync()), _drive.OperationsOf(0)));
+        Assert.Equal((Errno.Ok, before + 1), (_drive.Wait(_mount.Files.SyncFsAsync()), _drive[0].Log.Count));
         _mount.Mkdir("lost");
         _drive.Idle(0.05);
         _drive.LosePower();

@@ -12,7 +12,7 @@ public sealed class CachedAppendTests : IDisposable
 
     private static readonly int s_page = Environment.SystemPageSize;
 
-    private readonly FileSystemFixture _fixture = new(timers: false);
+    private readonly LoopMount _fixture = new(timers: false);
     private readonly TestKernel _kernel;
     private readonly FileHandle _file;
 
@@ -37,15 +37,15 @@ public sealed class CachedAppendTests : IDisposable
         ulong handle = Open().FileHandle;
         Append(handle, s_page - 10, 10);
         RunTimers(upToMillis: 50);
-        Assert.Empty(_fixture.Drive.Writes);
+        Assert.Empty(_fixture.Client.Writes);
         Append(handle, s_page, 30);
-        Assert.Equal([40], _fixture.Drive.Writes.Select(write => write.Item2));
+        Assert.Equal([40], _fixture.Client.Writes.Select(write => write.Item2));
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void One_that_ends_with_its_page_is_sent_at_close_or_after_a_while(bool closes)
+    public void An_append_that_ends_with_its_page_is_sent_at_close_or_after_a_while(bool closes)
     {
         ulong handle = Open().FileHandle;
         Append(handle, s_page - 10, 10);
@@ -57,7 +57,7 @@ public sealed class CachedAppendTests : IDisposable
         {
             RunTimers(upToMillis: 100);
         }
-        Assert.Equal([10], _fixture.Drive.Writes.Select(write => write.Item2));
+        Assert.Equal([10], _fixture.Client.Writes.Select(write => write.Item2));
     }
 
     private FuseOpenOut Open(bool mapsDirectFiles = false)

@@ -15,12 +15,12 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
 {
     private const uint User = 1000, Sticky = 0x3ff, Usual = 0x1a4;
 
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
     private static readonly IdRange[] s_everybody = [new(0, uint.MaxValue)];
 
-    private readonly SnfsdDrive _drive = new(64 << 20);
-    private readonly FileSystemFixture _here;
-    private readonly FileSystemFixture _there;
+    private readonly TestDrive _drive = new();
+    private readonly LoopMount _here;
+    private readonly LoopMount _there;
     private readonly FuseSession _session;
     private readonly Dictionary<ulong, Errno> _replies = [];
     private ProcessCapabilities _has = ProcessCapabilities.None;
@@ -28,8 +28,8 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
 
     public CapabilityCheckTests()
     {
-        _here = new FileSystemFixture(strict: true, service: _drive.As(0));
-        _there = new FileSystemFixture(strict: true, service: _drive.As(1));
+        _here = new LoopMount(strict: true, drive: _drive);
+        _there = new LoopMount(strict: true, drive: _drive, client: 1);
         _session = new FuseSession(_here.Files, this,
             new FuseSessionOptions { AttributeMicros = 0, EntryMicros = 1, Strict = true, ReadaheadBytes = 0 },
             _ => false, _ => { })
@@ -58,7 +58,7 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
     [InlineData((ulong)Capabilities.Fowner, 0u, Errno.Ok)]
     [InlineData((ulong)(Capabilities.DacOverride | Capabilities.Chown), 0u, Errno.EPERM)]
     [InlineData(ulong.MaxValue, User, Errno.EPERM)]
-    public void Then_only_the_right_capability_over_that_file_counts(ulong effective, uint mapped, Errno expected)
+    public void A_former_owner_needs_the_right_capability_over_that_file(ulong effective, uint mapped, Errno expected)
     {
         FileHandle file = TakeOver();
         _has = new ProcessCapabilities((Capabilities)effective, [new(mapped, 1)], s_everybody);
@@ -135,12 +135,8 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
         byte[] message = Message(opcode, node.Packed, _unique += 2, body);
         MemoryMarshal.AsRef<FuseInHeader>(message.AsSpan()).Uid = User;
         MemoryMarshal.AsRef<FuseInHeader>(message.AsSpan()).Gid = User;
-        SynchronizationContext.SetSynchronizationContext(null);
         _session.Receive(message);
-        while (_here.Invoker.Outstanding > 0)
-        {
-            _here.Loop.RunOnce();
-        }
+        _here.Settle();
         return _replies.TryGetValue(_unique, out Errno status) ? status : null;
     }
 }

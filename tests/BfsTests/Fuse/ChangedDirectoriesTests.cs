@@ -9,19 +9,19 @@ public class ChangedDirectoriesTests
     private static readonly FileHandle Root = FileHandle.Root;
 
     [Fact]
-    public void AMutationOfNamesCachesItsDirectories()
+    public void A_mutation_of_names_caches_its_directories()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         OpenFile file = fixture.Create("a");
         AssertCached(fixture, Root);
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         AssertCached(fixture, Root);
-        fixture.Wait(fixture.Files.SymlinkAsync(FileSystemFixture.Root, d, "s"u8, "x"u8));
+        fixture.Wait(fixture.Files.SymlinkAsync(LoopMount.Root, d, "s"u8, "x"u8));
         AssertCached(fixture, d);
-        fixture.Wait(fixture.Files.RenameAsync(FileSystemFixture.Root, Root, "a"u8, d, "b"u8, RenameFlags.None));
+        fixture.Wait(fixture.Files.RenameAsync(LoopMount.Root, Root, "a"u8, d, "b"u8, RenameFlags.None));
         AssertCached(fixture, d);
         AssertCached(fixture, Root);
-        fixture.Wait(fixture.Files.UnlinkAsync(FileSystemFixture.Root, d, "s"u8));
+        fixture.Wait(fixture.Files.UnlinkAsync(LoopMount.Root, d, "s"u8));
         AssertCached(fixture, d);
         AssertCached(fixture, Root);
         fixture.Files.Release(file);
@@ -29,25 +29,25 @@ public class ChangedDirectoriesTests
 
     /// <summary>They may change directories that their result does not name.</summary>
     [Fact]
-    public void AfterRenamingOrRemovingADirectoryOthersAreAskedFor()
+    public void A_renamed_directory_is_fetched_again_and_the_parent_of_a_removed_one_is_not()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         FileHandle e = MakeDirectory(fixture, d, "e"u8);
         MakeDirectory(fixture, e, "f"u8);
         AssertCached(fixture, e);
-        fixture.Wait(fixture.Files.RenameAsync(FileSystemFixture.Root, d, "e"u8, Root, "g"u8, RenameFlags.None));
+        fixture.Wait(fixture.Files.RenameAsync(LoopMount.Root, d, "e"u8, Root, "g"u8, RenameFlags.None));
         AssertAsked(fixture, e);
         MakeDirectory(fixture, d, "h"u8);
-        fixture.Wait(fixture.Files.RmdirAsync(FileSystemFixture.Root, e, "f"u8));
+        fixture.Wait(fixture.Files.RmdirAsync(LoopMount.Root, e, "f"u8));
         AssertCached(fixture, e);
         AssertCached(fixture, d);
     }
 
     [Fact]
-    public void AMutationInFlightLeavesOtherInodesCached()
+    public void A_mutation_in_flight_leaves_other_inodes_cached()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         fixture.Create("a");
         Action finish = BeginMakingDirectory(fixture, d, "e"u8);
@@ -58,9 +58,9 @@ public class ChangedDirectoriesTests
     }
 
     [Fact]
-    public void EvictedAttributesAreFetchedAgain()
+    public void Evicted_attributes_are_fetched_again()
     {
-        using FileSystemFixture fixture = new(maxInodes: 20);
+        using LoopMount fixture = new(maxInodes: 20);
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         FileHandle e = MakeDirectory(fixture, d, "e"u8);
         AssertCached(fixture, d);
@@ -76,23 +76,23 @@ public class ChangedDirectoriesTests
     }
 
     [Fact]
-    public void AnOpenDirectoryIsCachedToo()
+    public void An_open_directory_is_cached_too()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         fixture.Create("a");
-        OpenFile root = fixture.Files.OpenDirectory(FileSystemFixture.Root, Root);
+        OpenFile root = fixture.Files.OpenDirectory(LoopMount.Root, Root);
         AssertCached(fixture, Root);
-        fixture.Wait(fixture.Files.UnlinkAsync(FileSystemFixture.Root, Root, "a"u8));
+        fixture.Wait(fixture.Files.UnlinkAsync(LoopMount.Root, Root, "a"u8));
         AssertCached(fixture, Root);
         fixture.Files.Release(root);
     }
 
     [Fact]
-    public void AChangeThatFailedTellsNothing()
+    public void A_failed_mutation_leaves_its_directory_uncached()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         fixture.Create("a");
-        Assert.Equal(Errno.ENOENT, fixture.Wait(fixture.Files.UnlinkAsync(FileSystemFixture.Root, Root, "b"u8)));
+        Assert.Equal(Errno.ENOENT, fixture.Wait(fixture.Files.UnlinkAsync(LoopMount.Root, Root, "b"u8)));
         AssertAsked(fixture, Root);
     }
 
@@ -102,13 +102,13 @@ public class ChangedDirectoriesTests
     [InlineData(false, true)]
     [InlineData(true, false)]
     [InlineData(true, true)]
-    public void OfChangesThatOverlapTheLastOneTells(bool secondFirst, bool lateFirst)
+    public void Overlapping_mutations_cache_the_newest_attributes(bool secondFirst, bool lateFirst)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         fixture.Create("a");
         fixture.Invoker.Held = true;
-        Task<Errno> unlinked = fixture.Files.UnlinkAsync(FileSystemFixture.Root, Root, "a"u8).AsTask();
-        Task<Outcome<Attributes>> made = fixture.Files.MkdirAsync(FileSystemFixture.Root, Root, "d"u8, 0x1FF).AsTask();
+        Task<Errno> unlinked = fixture.Files.UnlinkAsync(LoopMount.Root, Root, "a"u8).AsTask();
+        Task<Outcome<Attributes>> made = fixture.Files.MkdirAsync(LoopMount.Root, Root, "d"u8, 0x1FF).AsTask();
         fixture.Invoker.ExecuteBoth(secondFirst, lateFirst);
         Assert.Equal((Errno.Ok, Errno.Ok), (fixture.Wait(unlinked), fixture.Wait(made).Error));
         AssertCached(fixture, Root);
@@ -119,37 +119,37 @@ public class ChangedDirectoriesTests
     [InlineData(false, true)]
     [InlineData(true, false)]
     [InlineData(true, true)]
-    public void AModeThatChangesMeanwhileIsSeen(bool secondFirst, bool lateFirst)
+    public void A_mode_that_changes_meanwhile_is_seen(bool secondFirst, bool lateFirst)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle[] directories = [.. "abc"u8.ToArray().Select(name => MakeDirectory(fixture, Root, [name]))];
         Assert.All(directories, d => MakeDirectory(fixture, d, "in"u8));
         FileHandle first = directories[0];
         fixture.Invoker.Held = true;
-        Task<Errno> removed = fixture.Files.RmdirAsync(FileSystemFixture.Root, first, "in"u8).AsTask();
+        Task<Errno> removed = fixture.Files.RmdirAsync(LoopMount.Root, first, "in"u8).AsTask();
         AttributeChange change = new(SetAttrMask.Mode, 0x1C0, 0, 0, 0, 0, 0);
-        Task<Outcome<Attributes>> changed = fixture.Files.SetAttrAsync(FileSystemFixture.Root, first, change).AsTask();
+        Task<Outcome<Attributes>> changed = fixture.Files.SetAttrAsync(LoopMount.Root, first, change).AsTask();
         fixture.Invoker.ExecuteBoth(secondFirst, lateFirst);
         Assert.Equal((Errno.Ok, Errno.Ok), (fixture.Wait(removed), fixture.Wait(changed).Error));
-        Assert.Equal(0x41C0u, fixture.Wait(fixture.Files.GetAttrAsync(FileSystemFixture.Root, first)).Value.Mode);
+        Assert.Equal(0x41C0u, fixture.Wait(fixture.Files.GetAttrAsync(LoopMount.Root, first)).Value.Mode);
     }
 
     [Fact]
-    public void ModesAndTimesThatAreSetNextAreCached()
+    public void Modes_and_times_that_are_set_next_are_cached()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         fixture.Create("a");
         AttributeChange change = new(SetAttrMask.Mode, 0x1C0, 0, 0, 0, 0, 0);
-        fixture.Wait(fixture.Files.SetAttrAsync(FileSystemFixture.Root, Root, change));
-        Assert.Equal(0x41C0u, fixture.Wait(fixture.Files.GetAttrAsync(FileSystemFixture.Root, Root)).Value.Mode);
+        fixture.Wait(fixture.Files.SetAttrAsync(LoopMount.Root, Root, change));
+        Assert.Equal(0x41C0u, fixture.Wait(fixture.Files.GetAttrAsync(LoopMount.Root, Root)).Value.Mode);
     }
 
     [Theory]
     [InlineData(0)]
     [InlineData(5_000)]
-    public void AttributesAgeAsOthersDo(long attributeMicros)
+    public void Attributes_from_a_mutation_expire_with_their_TTL(long attributeMicros)
     {
-        using FileSystemFixture fixture = new(attributeMicros: attributeMicros);
+        using LoopMount fixture = new(attributeMicros: attributeMicros);
         fixture.Create("a");
         Thread.Sleep(10);
         fixture.Loop.Post(() => { });
@@ -157,15 +157,15 @@ public class ChangedDirectoriesTests
         AssertAsked(fixture, Root);
     }
 
-    private static FileHandle MakeDirectory(FileSystemFixture fixture, FileHandle parent, ReadOnlySpan<byte> name) =>
-        fixture.Wait(fixture.Files.MkdirAsync(FileSystemFixture.Root, parent, name, 0x1FF)).Value.Handle;
+    private static FileHandle MakeDirectory(LoopMount fixture, FileHandle parent, ReadOnlySpan<byte> name) =>
+        fixture.Wait(fixture.Files.MkdirAsync(LoopMount.Root, parent, name, 0x1FF)).Value.Handle;
 
     /// <summary>Holds this operation back, and none after it.</summary>
     /// <returns>Lets it be executed.</returns>
-    private static Action BeginMakingDirectory(FileSystemFixture fixture, FileHandle parent, ReadOnlySpan<byte> name)
+    private static Action BeginMakingDirectory(LoopMount fixture, FileHandle parent, ReadOnlySpan<byte> name)
     {
         fixture.Invoker.Held = true;
-        Task<Outcome<Attributes>> made = fixture.Files.MkdirAsync(FileSystemFixture.Root, parent, name, 0x1FF).AsTask();
+        Task<Outcome<Attributes>> made = fixture.Files.MkdirAsync(LoopMount.Root, parent, name, 0x1FF).AsTask();
         fixture.Invoker.Held = false;
         return () =>
         {
@@ -174,18 +174,18 @@ public class ChangedDirectoriesTests
         };
     }
 
-    private static void AssertCached(FileSystemFixture fixture, FileHandle directory) =>
+    private static void AssertCached(LoopMount fixture, FileHandle directory) =>
         Assert.Equal(0, Questions(fixture, directory));
 
-    private static void AssertAsked(FileSystemFixture fixture, FileHandle directory) =>
+    private static void AssertAsked(LoopMount fixture, FileHandle directory) =>
         Assert.Equal(1, Questions(fixture, directory));
 
     /// <summary>How many operations it takes to get the directory's attributes.</summary>
-    private static int Questions(FileSystemFixture fixture, FileHandle directory)
+    private static int Questions(LoopMount fixture, FileHandle directory)
     {
-        int before = fixture.Drive.Log.Count;
-        Attributes attributes = fixture.Wait(fixture.Files.GetAttrAsync(FileSystemFixture.Root, directory)).Value;
-        Assert.Equal(fixture.Drive[directory].Attributes, attributes);
-        return fixture.Drive.Log.Count - before;
+        int before = fixture.Client.Log.Count;
+        Attributes attributes = fixture.Wait(fixture.Files.GetAttrAsync(LoopMount.Root, directory)).Value;
+        Assert.Equal(fixture.Drive.AttributesOf(directory), attributes);
+        return fixture.Client.Log.Count - before;
     }
 }

@@ -2,7 +2,6 @@ using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsSim.Nodes;
-using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;
 
@@ -11,19 +10,18 @@ namespace BfsTests.Fuse;
 /// </summary>
 public sealed class ClientCacheTests : IDisposable
 {
-    private readonly LeasingService _service = new();
-    private readonly byte[] _body = new byte[Limits.MaxResultBytes];
-    private DriveInBytes _invoker;
+    private readonly TestDrive _drive = TestDrive.Started(stepNanos: 1);
+    private EncodedMount _mount;
 
-    public ClientCacheTests() => _invoker = new DriveInBytes(_service);
+    public ClientCacheTests() => _mount = new EncodedMount(_drive);
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void Answers_are_those_of_the_replicas_while_others_change_the_same(ulong seed)
+    public void Cache_hits_match_the_replicas_while_another_mount_changes_the_same_files(ulong seed)
     {
         var random = new SimRandom(seed);
         SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 30_000, ReadsPerMille = 700, Keys = 6 };
@@ -33,9 +31,9 @@ public sealed class ClientCacheTests : IDisposable
         {
             // This mount also finds the handles that others created, since names are few.
             byte[] operation = SameCaller(mine.Next().Operation);
-            bool readOnly = _service.IsReadOnly(operation);
-            byte[]? expected = readOnly ? _service.Execute(operation, own: true) : null;
-            byte[] result = Invoke(operation, readOnly);
+            bool readOnly = _drive.IsReadOnly(operation);
+            byte[]? expected = readOnly ? _drive.Own.Execute(operation) : null;
+            byte[] result = _mount.Execute(operation);
             if (expected is not null)
             {
                 Assert.Equal(expected, result);
@@ -44,10 +42,10 @@ public sealed class ClientCacheTests : IDisposable
             if (random.PerMille(100))
             {
                 operation = SameCaller(others.Next().Operation);
-                others.Completed(operation, _service.Execute(operation, own: false));
+                others.Completed(operation, _drive.Other.Execute(operation));
             }
         }
-        Assert.InRange(_invoker.Hits, 2000, 30_000);
+        Assert.InRange(_mount.Hits, 2000, 30_000);
     }
 
     [Theory]
@@ -56,40 +54,40 @@ public sealed class ClientCacheTests : IDisposable
     [InlineData(3, 20, 100)]
     [InlineData(4, 9, 100)]
     [InlineData(5, 5, 10)]
-    public void After_operations_that_overtook_each_other_answers_are_right(ulong seed, int maxInodes,
+    public void Cache_hits_match_the_replicas_after_reordered_operations(ulong seed, int maxInodes,
         int leastAnswered)
     {
-        _invoker = new DriveInBytes(_service, maxInodes);
+        _mount = new EncodedMount(_drive, maxInodes);
         var random = new SimRandom(seed);
         SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 40_000, ReadsPerMille = 600, Keys = 6 };
         var workload = new FileWorkload(options, random.Fork());
         while (workload.Remaining > 0)
         {
-            _service.Holds = true;
+            _drive.Own.IsCutOff = true;
             var pending = new List<(byte[] Operation, byte[] Body, ValueTask<InvokeResult> Result)>();
             for (int i = random.Below(6); i >= 0; i--)
             {
                 byte[] operation = SameCaller(workload.Next().Operation);
                 byte[] body = new byte[Limits.MaxResultBytes];
-                pending.Add((operation, body, _invoker.InvokeAsync(operation, _service.IsReadOnly(operation), body)));
+                pending.Add((operation, body, _mount.InvokeAsync(operation, body)));
             }
-            _service.CompleteInAnyOrder(random);
-            _service.Holds = false;
+            _drive.Own.CompleteInAnyOrder(random);
+            _drive.Own.IsCutOff = false;
             foreach ((byte[] operation, byte[] body, ValueTask<InvokeResult> result) in pending)
             {
-                workload.Completed(operation, Completed(result, body));
+                workload.Completed(operation, EncodedMount.ResultOf(result, body));
             }
             for (int i = 0; i < 8; i++)
             {
                 byte[] operation = SameCaller(workload.Next().Operation);
-                if (_service.IsReadOnly(operation))
+                if (_drive.IsReadOnly(operation))
                 {
-                    byte[] expected = _service.Execute(operation, own: true);
-                    Assert.Equal(expected, Invoke(operation, readOnly: true));
+                    byte[] expected = _drive.Own.Execute(operation);
+                    Assert.Equal(expected, _mount.Execute(operation));
                 }
             }
         }
-        Assert.InRange(_invoker.Hits, leastAnswered, 40_000);
+        Assert.InRange(_mount.Hits, leastAnswered, 40_000);
     }
 
     /// <summary>
@@ -98,81 +96,62 @@ public sealed class ClientCacheTests : IDisposable
     [Fact]
     public void An_inode_with_a_mutation_in_flight_is_not_evicted()
     {
-        _invoker = new DriveInBytes(_service, maxInodes: 2);
-        FileHandle file = Make(FileOp.Create, "file"), other = Make(FileOp.Create, "other"),
-            directory = Make(FileOp.Mkdir, "directory");
-        byte[] getFile = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file));
-        Invoke(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(other)), readOnly: true);
+        _mount = new EncodedMount(_drive, maxInodes: 2);
+        FileHandle file = _drive.Own.HandleFrom(Ops.Create(FileHandle.Root, "file"));
+        FileHandle other = _drive.Own.HandleFrom(Ops.Create(FileHandle.Root, "other"));
+        FileHandle directory = _drive.Own.HandleFrom(Ops.Mkdir(FileHandle.Root, "directory"));
+        byte[] getFile = Ops.GetAttr(file);
+        _mount.Execute(Ops.GetAttr(other));
 
-        _service.Holds = true;
-        ValueTask<InvokeResult> link = _invoker.InvokeAsync(TestVolume.Operation(FileOp.Link, (ref WireWriter w) =>
-        {
-            w.Handle(file);
-            w.Handle(directory);
-            w.Name("name"u8);
-        }), readOnly: false, new byte[1000]);
-        ValueTask<InvokeResult> read = _invoker.InvokeAsync(getFile, readOnly: true, new byte[1000]);
-        _service.CompleteLast();
-        _service.CompleteLast();
-        _service.Holds = false;
+        _drive.Own.IsCutOff = true;
+        ValueTask<InvokeResult> link = _mount.InvokeAsync(Ops.Link(file, directory, "name"), new byte[1000]);
+        ValueTask<InvokeResult> read = _mount.InvokeAsync(getFile, new byte[1000]);
+        _drive.Own.CompleteLast();
+        _drive.Own.CompleteLast();
+        _drive.Own.IsCutOff = false;
         Assert.True(link.IsCompleted && read.IsCompleted);
-        Assert.Equal(_service.Execute(getFile, own: true), Invoke(getFile, readOnly: true));
+        Assert.Equal(_drive.Own.Execute(getFile), _mount.Execute(getFile));
     }
 
     /// <summary>
     /// A read request between the removal of one of a file's names and its result gets the later attributes.
     /// </summary>
     [Fact]
-    public void A_name_is_not_lost_twice()
+    public void An_unlink_lowers_the_cached_link_count_once()
     {
-        FileHandle file = Make(FileOp.Create, "a");
-        byte[] getFile = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file));
+        FileHandle file = _drive.Own.HandleFrom(Ops.Create(FileHandle.Root, "a"));
+        byte[] getFile = Ops.GetAttr(file);
         foreach (string name in new[] { "b", "c" })
         {
             // By another mount, so that the file is not cached.
-            _service.Execute(TestVolume.Operation(FileOp.Link, (ref WireWriter w) =>
-            {
-                w.Handle(file);
-                w.Handle(FileHandle.Root);
-                w.Name(TestVolume.Bytes(name));
-            }), own: false);
+            _drive.Other.Execute(Ops.Link(file, FileHandle.Root, name));
         }
         var random = new SimRandom(1);
         byte[] body = new byte[1000];
-        _service.Holds = true;
-        ValueTask<InvokeResult> unlink = _invoker.InvokeAsync(TestVolume.Operation(FileOp.Unlink, (ref WireWriter w) =>
-        {
-            w.Handle(FileHandle.Root);
-            w.Name("a"u8);
-            w.U16(0);
-        }), readOnly: false, body);
-        _service.Advance(random);
-        _service.Holds = false;
-        Assert.Equal(_service.Execute(getFile, own: true), Invoke(getFile, readOnly: true));
-        _service.Advance(random);
-        Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(Completed(unlink, body)));
-        Assert.Equal(_service.Execute(getFile, own: true), Invoke(getFile, readOnly: true));
+        _drive.Own.IsCutOff = true;
+        ValueTask<InvokeResult> unlink = _mount.InvokeAsync(Ops.Unlink(FileHandle.Root, "a"), body);
+        _drive.Own.Advance(random);
+        _drive.Own.IsCutOff = false;
+        Assert.Equal(_drive.Own.Execute(getFile), _mount.Execute(getFile));
+        _drive.Own.Advance(random);
+        Assert.Equal(Errno.Ok, Ops.StatusOf(EncodedMount.ResultOf(unlink, body)));
+        Assert.Equal(_drive.Own.Execute(getFile), _mount.Execute(getFile));
     }
 
     /// <summary>Short-lived files do not evict those that stay.</summary>
     [Fact]
     public void Files_that_are_gone_make_room()
     {
-        _invoker = new DriveInBytes(_service, maxInodes: 64);
-        byte[] made = Invoke(New(FileOp.Mkdir, FileHandle.Root, "directory"), readOnly: false);
+        _mount = new EncodedMount(_drive, maxInodes: 64);
+        byte[] made = _mount.Execute(Ops.Mkdir(FileHandle.Root, "directory"));
         FileHandle directory = new WireReader(made.AsSpan(sizeof(int))).Attributes().Handle;
         for (int i = 0; i < 500; i++)
         {
-            Invoke(New(FileOp.Create, directory, $"{i}"), readOnly: false);
-            Invoke(TestVolume.Operation(FileOp.Unlink, (ref WireWriter w) =>
-            {
-                w.Handle(directory);
-                w.Name(TestVolume.Bytes($"{i}"));
-                w.U16(0);
-            }), readOnly: false);
-            long answered = _invoker.Hits;
-            byte[] missing = Invoke(LookUp(directory, "missing"), readOnly: true);
-            Assert.Equal((Errno.ENOENT, answered + 1), ((Errno)BitConverter.ToInt32(missing), _invoker.Hits));
+            _mount.Execute(Ops.Create(directory, $"{i}"));
+            _mount.Execute(Ops.Unlink(directory, $"{i}"));
+            long answered = _mount.Hits;
+            byte[] missing = _mount.Execute(Ops.Lookup(directory, "missing"));
+            Assert.Equal((Errno.ENOENT, answered + 1), (Ops.StatusOf(missing), _mount.Hits));
         }
     }
 
@@ -182,39 +161,37 @@ public sealed class ClientCacheTests : IDisposable
     {
         for (int i = 0; i < 1500; i++)
         {
-            Make(FileOp.Create, $"name{i}");
+            _drive.Own.HandleFrom(Ops.Create(FileHandle.Root, $"name{i}"));
         }
         for (int round = 0; round < 2; round++)
         {
-            int asked = 0;
-            _service.Executing = () => asked++;
+            _drive.Own.Log.Clear();
             for (int i = 0; i < 100; i++)
             {
-                Invoke(LookUp(FileHandle.Root, $"name{i}"), readOnly: true);
-                Invoke(LookUp(FileHandle.Root, $"other{i}"), readOnly: true);
+                _mount.Execute(Ops.Lookup(FileHandle.Root, $"name{i}"));
+                _mount.Execute(Ops.Lookup(FileHandle.Root, $"other{i}"));
             }
-            Assert.InRange(asked, 3, 12);
-            _service.Break();
+            Assert.InRange(_drive.Own.Log.Count, 3, 12);
+            _drive.Own.BreakLease();
         }
     }
 
     [Fact]
-    public void One_miss_in_a_small_directory_caches_all_its_dentries()
+    public void A_single_miss_in_a_small_directory_caches_all_its_dentries()
     {
-        FileHandle directory = Make(FileOp.Mkdir, "directory");
+        FileHandle directory = _drive.Own.HandleFrom(Ops.Mkdir(FileHandle.Root, "directory"));
         for (int i = 0; i < 50; i++)
         {
-            _service.Execute(New(FileOp.Create, directory, $"name{i}"), own: true);
+            _drive.Own.Execute(Ops.Create(directory, $"name{i}"));
         }
-        Invoke(LookUp(FileHandle.Root, "directory", uid: 1000), readOnly: true);
-        int asked = 0;
-        _service.Executing = () => asked++;
+        _mount.Execute(Ops.Lookup(FileHandle.Root, "directory").By(1000));
+        _drive.Own.Log.Clear();
         for (int i = 0; i < 100; i++)
         {
-            byte[] result = Invoke(LookUp(directory, $"name{i}", uid: 1000), readOnly: true);
-            Assert.Equal(i < 50 ? Errno.Ok : Errno.ENOENT, (Errno)BitConverter.ToInt32(result));
+            byte[] result = _mount.Execute(Ops.Lookup(directory, $"name{i}").By(1000));
+            Assert.Equal(i < 50 ? Errno.Ok : Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.Equal(1, asked);
+        Assert.Equal(1, _drive.Own.Log.Count);
     }
 
     /// <summary>Of a large one, parts come with every few names; if there is no room for all, none do.</summary>
@@ -226,18 +203,17 @@ public sealed class ClientCacheTests : IDisposable
     {
         for (int i = 0; i < 5000; i++)
         {
-            Make(FileOp.Create, $"name{i}");
+            _drive.Own.HandleFrom(Ops.Create(FileHandle.Root, $"name{i}"));
         }
-        _invoker = new DriveInBytes(_service, maxInodes);
-        Invoke(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(FileHandle.Root)), readOnly: true);
-        int asked = 0;
-        _service.Executing = () => asked++;
+        _mount = new EncodedMount(_drive, maxInodes);
+        _mount.Execute(Ops.GetAttr(FileHandle.Root));
+        _drive.Own.Log.Clear();
         for (int i = 0; i < 1000; i++)
         {
-            byte[] result = Invoke(LookUp(FileHandle.Root, $"other{i}"), readOnly: true);
-            Assert.Equal(Errno.ENOENT, (Errno)BitConverter.ToInt32(result));
+            byte[] result = _mount.Execute(Ops.Lookup(FileHandle.Root, $"other{i}"));
+            Assert.Equal(Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.InRange(asked, least, most);
+        Assert.InRange(_drive.Own.Log.Count, least, most);
     }
 
     /// <summary>
@@ -247,23 +223,22 @@ public sealed class ClientCacheTests : IDisposable
     public void A_directory_with_more_files_than_cached_inodes_is_cached_completely()
     {
         const int files = 2500;
-        _invoker = new DriveInBytes(_service, maxInodes: 1000);
-        byte[] made = Invoke(New(FileOp.Mkdir, FileHandle.Root, "directory"), readOnly: false);
+        _mount = new EncodedMount(_drive, maxInodes: 1000);
+        byte[] made = _mount.Execute(Ops.Mkdir(FileHandle.Root, "directory"));
         FileHandle directory = new WireReader(made.AsSpan(sizeof(int))).Attributes().Handle;
         for (int i = 0; i < files; i++)
         {
-            Invoke(New(FileOp.Create, directory, $"name{i}"), readOnly: false);
+            _mount.Execute(Ops.Create(directory, $"name{i}"));
         }
-        int asked = 0;
-        _service.Executing = () => asked++;
+        _drive.Own.Log.Clear();
         for (int i = 0; i < files; i++)
         {
-            byte[] result = Invoke(LookUp(directory, $"other{i}"), readOnly: true);
-            Assert.Equal(Errno.ENOENT, (Errno)BitConverter.ToInt32(result));
+            byte[] result = _mount.Execute(Ops.Lookup(directory, $"other{i}"));
+            Assert.Equal(Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.Equal(0, asked);
-        Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(Invoke(LookUp(directory, "name0"), readOnly: true)));
-        Assert.Equal(1, asked);
+        Assert.Equal(0, _drive.Own.Log.Count);
+        Assert.Equal(Errno.Ok, Ops.StatusOf(_mount.Execute(Ops.Lookup(directory, "name0"))));
+        Assert.Equal(1, _drive.Own.Log.Count);
     }
 
     /// <summary>
@@ -272,56 +247,15 @@ public sealed class ClientCacheTests : IDisposable
     [Fact]
     public void A_directory_that_may_not_be_listed_is_not_asked_for_again()
     {
-        FileHandle directory = Make(FileOp.Mkdir, "directory");
-        Invoke(TestVolume.Operation(FileOp.SetAttr, (ref WireWriter w) =>
-        {
-            w.Handle(directory);
-            w.U32((uint)SetAttrMask.Mode);
-            w.U32(0x1c9);
-            w.Reserve(32).Clear();
-        }), readOnly: false);
-        int asked = 0;
-        _service.Executing = () => asked++;
+        FileHandle directory = _drive.Own.HandleFrom(Ops.Mkdir(FileHandle.Root, "directory"));
+        _mount.Execute(Ops.SetAttr(directory, SetAttrMask.Mode, 0x1c9));
+        _drive.Own.Log.Clear();
         for (int i = 0; i < 20; i++)
         {
-            byte[] result = Invoke(LookUp(directory, $"name{i}", uid: 1000), readOnly: true);
-            Assert.Equal(Errno.ENOENT, (Errno)BitConverter.ToInt32(result));
+            byte[] result = _mount.Execute(Ops.Lookup(directory, $"name{i}").By(1000));
+            Assert.Equal(Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.Equal(21, asked);
-    }
-
-    private static byte[] LookUp(FileHandle directory, string name, uint uid = 0) =>
-        TestVolume.Operation(FileOp.Lookup, (ref WireWriter w) =>
-    {
-        w.Handle(directory);
-        w.Name(TestVolume.Bytes(name));
-    }, uid);
-
-    private static byte[] New(FileOp op, FileHandle parent, string name) =>
-        TestVolume.Operation(op, (ref WireWriter w) =>
-    {
-        w.Handle(parent);
-        w.Name(TestVolume.Bytes(name));
-        w.U32(0x1ed);
-        w.Reserve(op == FileOp.Create ? 1 : 0).Clear();
-    });
-
-    private FileHandle Make(FileOp op, string name)
-    {
-        byte[] result = _service.Execute(New(op, FileHandle.Root, name), own: true);
-        var reader = new WireReader(result.AsSpan(sizeof(int) + (op == FileOp.Create ? 1 : 0)));
-        return reader.Attributes().Handle;
-    }
-
-    private byte[] Invoke(byte[] operation, bool readOnly) =>
-        Completed(_invoker.InvokeAsync(operation, readOnly, _body), _body);
-
-    /// <summary>A whole result, status and body, which is there.</summary>
-    private static byte[] Completed(ValueTask<InvokeResult> pending, byte[] body)
-    {
-        Assert.True(pending.IsCompleted);
-        InvokeResult result = pending.Result;
-        return [.. BitConverter.GetBytes((int)result.Status), .. body.AsSpan(0, result.BodyBytes)];
+        Assert.Equal(21, _drive.Own.Log.Count);
     }
 
     /// <summary>

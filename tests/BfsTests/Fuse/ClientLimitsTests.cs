@@ -12,20 +12,17 @@ public sealed class ClientLimitsTests
     [Fact]
     public void A_limited_mount_predicts_its_own_work_but_nothing_that_its_limits_refuse()
     {
-        LeasingService.RunContinuationsHere();
-        using var service = new LeasingService { StepNanos = 50_000 };
+        using var drive = TestDrive.Started(stepNanos: 50_000);
         using var calls = new TestVolume(1 << 20);
-        var timers = new ManualTimers(() => service.TimeNanos);
-        var mount = new DriveInBytes(service);
-        service.Pass(TimeSpan.FromHours(1));
+        var mount = new EncodedMount(drive);
+        drive.Skip(TimeSpan.FromHours(1));
         calls.Instead = operation =>
         {
             byte[] body = new byte[Limits.MaxResultBytes];
-            Task<InvokeResult> call = mount.InvokeAsync(operation, service.IsReadOnly(operation), body).AsTask();
+            Task<InvokeResult> call = mount.InvokeAsync(operation, body).AsTask();
             for (int turn = 0; turn < 20; turn++)
             {
-                service.Pass(TimeSpan.FromMilliseconds(1));
-                timers.Run();
+                drive.Pass(TimeSpan.FromMilliseconds(1));
             }
             Assert.True(call.IsCompleted);
             InvokeResult result = call.GetAwaiter().GetResult();
@@ -35,8 +32,8 @@ public sealed class ClientLimitsTests
         FileHandle shared = calls.NewFile(Root, "shared", 0x1b0), program = calls.NewFile(Root, "program", 0x9ff);
         calls.SetAttr(shared, SetAttrMask.Gid, gid: Foreign);
 
-        service.Rights = calls.AsLimited().Rights;
-        mount = new DriveInBytes(service, timers: timers, uid: 1000);
+        drive.Own.Rights = calls.AsLimited().Rights;
+        mount = new EncodedMount(drive, delegates: true, uid: 1000);
         calls.Groups = [Foreign];
         FileHandle home = calls.NewDirectory(Root, "home");
         FileHandle[] own = [.. Enumerable.Range(0, 20).Select(i => calls.NewFile(home, $"{i}"))];
@@ -49,8 +46,7 @@ public sealed class ClientLimitsTests
         Assert.Equal(Errno.EACCES, calls.Write(shared, 0, [1]).Status);
         Assert.Equal(0x81ffu, calls.Write(program, 0, [1], flags: 2).Attributes().Mode);
         calls.Gid = Foreign;
-        Assert.All(Enumerable.Range(0, 3),
-            i => Assert.Equal(1000u, calls.Create(home, $"new{i}").Attributes(1).Gid));
+        Assert.All(Enumerable.Range(0, 3), i => Assert.Equal(1000u, calls.Create(home, $"new{i}").Attributes(1).Gid));
         Assert.Equal(0, mount.Mispredicted);
     }
 }

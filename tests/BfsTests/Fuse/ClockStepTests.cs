@@ -9,7 +9,7 @@ public sealed class ClockStepTests : IDisposable
 {
     private const long SecondNanos = 1_000_000_000;
 
-    private readonly VolatileDrive _drive = new();
+    private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true };
 
     public void Dispose() => _drive.Dispose();
 
@@ -18,7 +18,7 @@ public sealed class ClockStepTests : IDisposable
     [InlineData(2)]
     public void A_holder_of_the_delegation_goes_on_predicting_with_the_right_dates(int hours)
     {
-        VolatileMount mount = new(_drive, delegates: true);
+        TimedMount mount = new(_drive, delegates: true);
         mount.WarmUp();
         OpenFile old = mount.Create("old");
         _drive.MoveClock(TimeSpan.FromHours(hours));
@@ -37,7 +37,7 @@ public sealed class ClockStepTests : IDisposable
         (long predicted, long mispredicted) = (mount.Mutator.Predicted, mount.Mutator.Mispredicted);
         OpenFile file = mount.Create("new", directory);
         mount.Write(file, 0, "data");
-        Caller root = FileSystemFixture.Root;
+        Caller root = LoopMount.Root;
         _drive.Wait(mount.Files.SetAttrAsync(root, file.Handle,
             new AttributeChange(SetAttrMask.AtimeNow | SetAttrMask.Size, 0, 0, 0, SizeBytes: 2, 0, 0)));
         _drive.Wait(mount.Files.LinkAsync(root, file.Handle, directory, "link"u8));
@@ -53,7 +53,7 @@ public sealed class ClockStepTests : IDisposable
     [Fact]
     public void A_change_after_the_clock_was_set_back_is_seen_by_the_next_open()
     {
-        VolatileMount writer = new(_drive, delegates: false), reader = new(_drive, delegates: false);
+        TimedMount writer = new(_drive, delegates: false), reader = new(_drive, delegates: false);
         OpenFile file = writer.Create("file");
         writer.Write(file, 0, "old");
         Assert.Equal("old", reader.Read(reader.Open(file.Handle, OpenMode.Read | OpenMode.WithContent)));

@@ -11,7 +11,7 @@ public sealed class DataCacheTests
     private static CachedInode NewFile(int number) => new(new FileHandle((uint)number, 1), 0, s_validity);
 
     [Fact]
-    public void What_was_not_used_for_longest_makes_room()
+    public void The_least_recently_used_data_is_evicted()
     {
         // Memory is taken in powers of two.
         var contents = new DataCache(maxBytes: 3 * 128);
@@ -34,7 +34,7 @@ public sealed class DataCacheTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_content_is_a_string_of_bytes(int seed)
+    public void Cached_data_behaves_like_a_byte_array(int seed)
     {
         var random = new Random(seed);
         var contents = new DataCache(maxBytes: 4 << 20);

@@ -3,7 +3,6 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;
-using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;
 
@@ -13,36 +12,32 @@ namespace BfsTests.Fuse;
 /// </summary>
 public sealed class DelegationHolderTests : IDisposable
 {
-    private readonly LeasingService _service = new() { StepNanos = 1000, Holds = true };
-    private readonly ManualTimers _timers;
+    private readonly TestDrive _drive = TestDrive.Started();
     private readonly Delegation _delegation;
     private readonly MutationQueue _queue;
 
     public DelegationHolderTests()
     {
-        _timers = new ManualTimers(() => _service.TimeNanos);
-        _service.Pass(TimeSpan.FromHours(1));
+        _drive.Own.IsCutOff = true;
+        _drive.Skip(TimeSpan.FromHours(1));
         Credentials root = new(0, 0, []);
-        _queue = new MutationQueue(_service, root, _timers.After);
-        InodeTable inodes = new(new Validity(_service, 0, () => 0), new DataCache(0), maxInodes: 64);
-        _delegation = new Delegation(_service, _service, root, _queue, inodes, () => _service.TimeNanos / 1000,
-            _timers.After);
+        _queue = new MutationQueue(_drive.Own, root, _drive.Timers.After);
+        InodeTable inodes = new(new Validity(_drive.Own, 0, () => 0), new DataCache(0), maxInodes: 64);
+        _delegation = new Delegation(_drive.Own, _drive.Own, root, _queue, inodes, _drive.NowMicros,
+            _drive.Timers.After);
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     /// <summary>Another mount gets nothing but that the drive must be recalled first.</summary>
-    private bool OthersWait =>
-        Others(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) =>
-        w.Handle(FileHandle.Root))) == Errno.EDELEGATED;
+    private bool OthersWait => Others(Ops.GetAttr(FileHandle.Root)) == Errno.EDELEGATED;
 
-    private Errno Others(byte[] operation) => (Errno)BitConverter.ToInt32(_service.Execute(operation, own: false));
+    private Errno Others(byte[] operation) => (Errno)BitConverter.ToInt32(_drive.Other.Execute(operation));
 
     private Errno Recall() => Others(new Credentials(0, 0, []).Encode(FileOp.Recall));
 
     private void Use(int times)
     {
-        LeasingService.RunContinuationsHere();
         for (int i = 0; i < times; i++)
         {
             _delegation.Use();
@@ -53,9 +48,8 @@ public sealed class DelegationHolderTests : IDisposable
     {
         for (int i = 0; i < 20; i++)
         {
-            _service.CompleteInAnyOrder(random);
-            _service.Pass(TimeSpan.FromMilliseconds(1));
-            _timers.Run();
+            _drive.Own.CompleteInAnyOrder(random);
+            _drive.Pass(TimeSpan.FromMilliseconds(1));
         }
     }
 
@@ -65,7 +59,7 @@ public sealed class DelegationHolderTests : IDisposable
     [InlineData(3)]
     [InlineData(4)]
     [InlineData(5)]
-    public void What_the_mount_believes_to_have_it_has_whatever_overtakes_what(ulong seed)
+    public void Delegation_state_matches_the_replicas_under_reordering(ulong seed)
     {
         var random = new SimRandom(seed);
         int held = 0;
@@ -76,26 +70,28 @@ public sealed class DelegationHolderTests : IDisposable
                 case < 40:
                     Change();
                     break;
-                case < 80 when _service.Outstanding > 0:
-                    _service.Advance(random);
+                case < 80 when _drive.Own.Outstanding > 0:
+                    _drive.Own.Advance(random);
                     break;
                 case < 97:
-                    _service.Pass(TimeSpan.FromMilliseconds(random.Below(10)));
-                    _timers.Run();
+                    _drive.Pass(TimeSpan.FromMilliseconds(random.Below(10)));
                     break;
                 case 97:
                     Recall();
                     break;
                 case 98:
-                    _service.Pass(TimeSpan.FromSeconds(random.Below(12)));
+                    _drive.Skip(TimeSpan.FromSeconds(random.Below(12)));
                     break;
                 default:
-                    _service.MayBeKept = random.PerMille(800);
-                    _service.Break();
+                    _drive.Own.AreResultsLeased = random.PerMille(800);
+                    _drive.Own.BreakLease();
                     break;
             }
-            held += _delegation.Holds(FileHandle.Root) ? 1 : 0;
-            Assert.True(!_delegation.Holds(FileHandle.Root) || OthersWait);
+            if (_delegation.Holds(FileHandle.Root))
+            {
+                held++;
+                Assert.True(OthersWait);
+            }
         }
         Assert.InRange(held, 200, 19_000);
         CompleteAll(random);
@@ -107,7 +103,6 @@ public sealed class DelegationHolderTests : IDisposable
     /// <summary>As a program on the mount, which waits for nothing if it has the delegation.</summary>
     private void Change()
     {
-        LeasingService.RunContinuationsHere();
         if (_delegation.IsHeld && _delegation.TryTakeInode(out FileHandle inode))
         {
             _queue.Add(0, _delegation.Clock.Next(), default,
@@ -121,7 +116,6 @@ public sealed class DelegationHolderTests : IDisposable
     [InlineData(true)]
     public void An_unmount_leaves_nothing_that_others_have_to_wait_for(bool isAsking)
     {
-        LeasingService.RunContinuationsHere();
         var random = new SimRandom(1);
         Use(4);
         if (!isAsking)
@@ -152,49 +146,47 @@ public sealed class DelegationHolderTests : IDisposable
 
     private ulong FreeInodes()
     {
-        byte[] result = _service.Execute(TestVolume.Operation(FileOp.Statfs, (ref WireWriter w) =>
-            w.Handle(FileHandle.Root)), own: false);
+        byte[] result = _drive.Other.Execute(Ops.On(FileOp.Statfs, FileHandle.Root));
         return BitConverter.ToUInt64(result.AsSpan(^sizeof(ulong)..));
     }
 
     [Fact]
-    public void It_is_asked_for_only_under_a_lease()
+    public void The_delegation_is_requested_only_under_a_lease()
     {
-        LeasingService.RunContinuationsHere();
-        _service.IsLeased = false;
+        _drive.Own.HasLease = false;
         Use(10);
-        Assert.Equal(0, _service.Outstanding);
-        _service.IsLeased = true;
+        Assert.Equal(0, _drive.Own.Outstanding);
+        _drive.Own.HasLease = true;
         Use(1);
-        Assert.Equal(1, _service.Outstanding);
+        Assert.Equal(1, _drive.Own.Outstanding);
     }
 
     /// <summary>Each delegation costs the others all that they know.</summary>
     [Fact]
-    public void Without_a_lease_it_is_not_asked_for_again_and_again()
+    public void Requests_back_off_after_unleased_grants()
     {
         var random = new SimRandom(1);
-        _service.MayBeKept = false;
+        _drive.Own.AreResultsLeased = false;
         int asked = 0;
         for (int i = 0; i < 50; i++)
         {
             Use(4);
-            asked += _service.Outstanding;
+            asked += _drive.Own.Outstanding;
             CompleteAll(random);
         }
         Assert.InRange(asked, 1, 3);
     }
 
     [Fact]
-    public void A_change_is_later_than_the_last_one_of_which_the_delegation_told()
+    public void A_predicted_time_is_later_than_the_grant()
     {
         var random = new SimRandom(1);
         Use(4);
         while (!_delegation.IsHeld)
         {
-            _service.Advance(random);
+            _drive.Own.Advance(random);
         }
-        long time = _service.TimeNanos;
+        long time = _drive.ClockNanos;
         Assert.True(_delegation.Clock.Next() > time);
     }
 }

@@ -31,7 +31,7 @@ public sealed class DentryCacheTests
     public void Negative_dentries_are_evicted_when_they_are_many()
     {
         var names = new DentryCache(FileHandle.Root);
-        for (int i = 0; i <= 3 * DentryCache.MaxEntries; i++)
+        for (int i = 0; i <= DentryCache.MaxEntries + 10_000; i++)
         {
             names.Set(Name(i), default);
             Assert.InRange(names.Count, 0, DentryCache.MaxEntries);

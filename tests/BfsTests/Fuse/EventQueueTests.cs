@@ -26,7 +26,7 @@ public sealed class EventQueueTests
     }
 
     [Fact]
-    public void Nothing_accumulates_without_a_reader()
+    public void Events_without_a_reader_are_dropped()
     {
         _events.Post(1);
         EventPump.Drain(_events, _seen.Add);
@@ -49,7 +49,7 @@ public sealed class EventQueueTests
     [Fact]
     public void A_request_ends_with_its_own_work_and_gets_its_exception()
     {
-        LeasingService.RunContinuationsHere();
+        TestDrive.RunContinuationsHere();
         Latch slow = new();
         EventPump.Serve(_requests, number => number == 1 ? slow.WaitAsync() : throw new InvalidOperationException());
         ValueTask first = _requests.PostAsync(1), second = _requests.PostAsync(2);

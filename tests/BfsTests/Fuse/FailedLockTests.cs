@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.CachingMount;
+using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;
@@ -11,7 +11,7 @@ public sealed class FailedLockTests : IDisposable
     private const uint Exclusive = 1;
     private const uint Unlocked = 2;
 
-    private readonly CachingMount _mount = new();
+    private readonly KernelMount _mount = new();
     private readonly ulong _file;
     private readonly ulong _handle;
 
@@ -36,9 +36,9 @@ public sealed class FailedLockTests : IDisposable
         _mount.WriteElsewhere(_file, 0, "other");
         Func<FileHandle, ulong, ValueTask> invalidate = _mount.Kernel.InvalidatePages;
         _mount.Kernel.InvalidatePages = inInvalidation ? (_, _) => throw new InvalidOperationException() : invalidate;
-        _mount.Service.Executing = inInvalidation ? () => { } : () => throw new InvalidOperationException();
+        _mount.Drive.Own.Executing = inInvalidation ? () => { } : () => throw new InvalidOperationException();
         Assert.Equal(Errno.EIO, Lock(type));
-        (_mount.Kernel.InvalidatePages, _mount.Service.Executing) = (invalidate, () => { });
+        (_mount.Kernel.InvalidatePages, _mount.Drive.Own.Executing) = (invalidate, () => { });
         Assert.Equal((Errno.Ok, Errno.Ok), (Lock(Exclusive), Lock(Unlocked)));
         Assert.Equal(0, _mount.Kernel.Session.ActiveRequests);
     }

@@ -12,9 +12,9 @@ public sealed class FencingTests : IDisposable
     private static readonly FileLock s_flock = new(LockKind.Exclusive, OfWhole: true, Owner: 7, 0, ulong.MaxValue);
     private static readonly FileLock s_record = new(LockKind.Shared, OfWhole: false, Owner: 8, 0, 9);
 
-    private readonly VolatileDrive _drive = new();
-    private VolatileMount _mount = null!;
-    private VolatileMount _other = null!;
+    private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true };
+    private TimedMount _mount = null!;
+    private TimedMount _other = null!;
     private OpenFile _file = null!;
     private OpenFile _there = null!;
 
@@ -24,8 +24,8 @@ public sealed class FencingTests : IDisposable
 
     private void Start(bool delegates = false)
     {
-        _mount = new VolatileMount(_drive, delegates);
-        _other = new VolatileMount(_drive, delegates: false);
+        _mount = new TimedMount(_drive, delegates);
+        _other = new TimedMount(_drive, delegates: false);
         _there = _other.Create("file");
         _other.Write(_there, 0, "before");
         Assert.Equal(Errno.Ok, _other.Fsync(_there));
@@ -34,7 +34,7 @@ public sealed class FencingTests : IDisposable
         Assert.Equal((Errno.Ok, delegates), (_mount.Fsync(_file), _mount.Mutator.HasDelegation));
     }
 
-    private Errno Set(VolatileMount mount, OpenFile file, FileLock wanted, bool waits = false) =>
+    private Errno Set(TimedMount mount, OpenFile file, FileLock wanted, bool waits = false) =>
         _drive.Wait(mount.Files.SetLockAsync(file, wanted, waits, call: null));
 
     private void OtherTakesOver(FileLock? wanted = null, bool writes = true, bool unlocks = false)
@@ -48,7 +48,7 @@ public sealed class FencingTests : IDisposable
 
     private async ValueTask<Errno> ChangeAsync(string how, OpenFile source) => how switch
     {
-        "truncate" => (await _mount.Files.SetAttrAsync(FileSystemFixture.Root, _file.Handle,
+        "truncate" => (await _mount.Files.SetAttrAsync(LoopMount.Root, _file.Handle,
             new AttributeChange(SetAttrMask.Size, 0, 0, 0, 0, 0, 0))).Error,
         "punch" => await _mount.Files.AllocateAsync(_file, 0, 3, AllocateChange.Free, call: null),
         "copy" => (await _mount.Files.CopyAsync(source, 0, _file, 0, 1 << 20, call: null)).Error,
@@ -78,10 +78,10 @@ public sealed class FencingTests : IDisposable
         OpenFile source = _mount.Create("source");
         _mount.Write(source, 1 << 20, "end");
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         OtherTakesOver(unlocks: isFreeAgain);
         ValueTask<Errno> change = ChangeAsync(how, source);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, Theirs, 1), (_drive.Wait(change), ReadThere(), LockLosses));
     }
 
@@ -91,9 +91,9 @@ public sealed class FencingTests : IDisposable
     {
         Start();
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         OtherTakesOver(writes: false, unlocks: true);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         _drive.Idle(0.1);
         Assert.Equal((1, Errno.Ok), (LockLosses, _other.Lock(_there)));
     }
@@ -103,9 +103,9 @@ public sealed class FencingTests : IDisposable
     {
         Start();
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         _drive.Idle(100);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 0, "mine"), _mount.Fsync(_file), LockLosses));
         Assert.Equal(Errno.EAGAIN, _other.Lock(_there));
     }
@@ -117,9 +117,9 @@ public sealed class FencingTests : IDisposable
     {
         Start();
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         OtherTakesOver(unlocks: true);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         _drive.Idle(0.1);
         Assert.Equal([Errno.EIO, Errno.EIO, Errno.EIO, Errno.EIO, Errno.EIO],
         [
@@ -150,10 +150,10 @@ public sealed class FencingTests : IDisposable
         Start();
         FileLock exclusive = s_record with { Kind = LockKind.Exclusive };
         Assert.Equal(Errno.Ok, Set(_mount, _file, s_record));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         OtherTakesOver(exclusive);
         Assert.Equal(Errno.Ok, Set(_other, _there, s_record with { Kind = LockKind.None }));
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, Errno.EIO),
             (Set(_mount, _file, exclusive), Set(_mount, _file, exclusive with { First = 20, Last = 20 })));
         Assert.Equal((Errno.Ok, Errno.Ok),
@@ -167,7 +167,7 @@ public sealed class FencingTests : IDisposable
     [InlineData("truncate", false)]
     [InlineData("punch", false)]
     [InlineData("punch", true)]
-    public void A_lock_that_only_the_holder_of_the_delegation_knew_of_fences_it(string how, bool wasShared)
+    public void The_loss_of_an_unsent_lock_fences_its_holder(string how, bool wasShared)
     {
         Start(delegates: true);
         Assert.Equal(Errno.Ok, Set(_mount, _file, s_record));
@@ -180,11 +180,11 @@ public sealed class FencingTests : IDisposable
         }
         Assert.Equal(Errno.Ok, Set(_mount, _file, s_record with { Kind = LockKind.Exclusive }));
         _mount.Stat(_file.Handle);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         ValueTask<Errno> change = ChangeAsync(how, _file);
         _there = _other.Open(_file.Handle);
         OtherTakesOver(s_record, writes: false);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         _drive.Wait(change);
         _drive.Idle(0.1);
         Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), LockLosses));
@@ -195,18 +195,18 @@ public sealed class FencingTests : IDisposable
     [InlineData("truncate")]
     [InlineData("punch")]
     [InlineData(null)]
-    public void Such_a_lock_is_also_lost_to_a_mount_that_only_reads_and_unlocks_again(string? how)
+    public void An_unsent_lock_is_lost_to_a_mount_that_only_reads_and_unlocks_again(string? how)
     {
         Start(delegates: true);
         _file = _mount.Create("new");
         _mount.Write(_file, 0, "before");
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         _mount.Stat(_file.Handle);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         ValueTask<Errno> change = how is null ? default : ChangeAsync(how, _file);
         _there = _other.Open(_file.Handle);
         OtherTakesOver(writes: false, unlocks: true);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         _drive.Wait(change);
         _drive.Idle(0.1);
         Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), LockLosses));
@@ -218,10 +218,10 @@ public sealed class FencingTests : IDisposable
         Start();
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         _drive.LosePower();
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         OtherTakesOver(writes: false, unlocks: true);
         ValueTask<Errno> write = WriteAsync(places: 1);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), LockLosses));
     }
 
@@ -266,10 +266,10 @@ public sealed class FencingTests : IDisposable
         Start(delegates: true);
         _file = _mount.Create("new");
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Fsync(_file), _mount.Lock(_file)));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         _mount.Write(_file, 0, "mine");
         _there = _other.Open(_file.Handle);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, 0), (_mount.Fsync(_file), LockLosses));
         _drive.Idle(0.1);
         Assert.Equal(("mine", Errno.EAGAIN, 1), (ReadThere(),
@@ -283,7 +283,7 @@ public sealed class FencingTests : IDisposable
         _file = _mount.Create("new");
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         _drive.Idle(1.1);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         Assert.Equal(Errno.EAGAIN, _other.Lock(_other.Open(_file.Handle)));
     }
 
@@ -300,10 +300,10 @@ public sealed class FencingTests : IDisposable
         }
         Assert.Equal(Errno.Ok, Set(_mount, _file, s_record with { Kind = LockKind.Exclusive }));
         _drive.LosePower();
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         ValueTask<Errno> write = WriteAsync(places: 1);
         OtherTakesOver(s_record, writes: false);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), LockLosses));
         Assert.Equal(Errno.Ok, Set(_other, _there, s_record with { Kind = LockKind.Exclusive }));
     }
@@ -311,7 +311,7 @@ public sealed class FencingTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void The_same_write_succeeds_if_nobody_else_came(bool isReportedLate)
+    public void A_write_after_a_power_failure_succeeds_if_no_other_mount_took_the_lock(bool isReportedLate)
     {
         _drive.ReportsLossLate = isReportedLate;
         Start();
@@ -326,10 +326,10 @@ public sealed class FencingTests : IDisposable
     {
         Start();
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         ValueTask<Errno> truncation = ChangeAsync("truncate", _file);
         ValueTask<Errno> unlock = _mount.Files.SetLockAsync(_file, s_flock with { Kind = LockKind.None }, false, null);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, Errno.Ok, ""), (_drive.Wait(unlock), _drive.Wait(truncation), ReadThere()));
     }
 
@@ -346,10 +346,10 @@ public sealed class FencingTests : IDisposable
         Assert.Equal((Errno.Ok, Errno.Ok, Errno.Ok),
             (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), _mount.Fsync(made)));
         _drive.Idle(11);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         OtherTakesOver();
         ValueTask<Errno> write = WriteAsync(places: 1);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, Theirs), (_drive.Wait(write), ReadThere()));
     }
 

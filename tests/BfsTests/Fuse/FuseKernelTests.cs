@@ -8,7 +8,7 @@ namespace BfsTests.Fuse;
 public class FuseKernelTests
 {
     [Fact]
-    public void SizesAreTheKernels()
+    public void Structure_sizes_match_the_kernel()
     {
         (string Name, int Size, int Expected)[] sizes =
         [
@@ -53,7 +53,7 @@ public class FuseKernelTests
     }
 
     [Fact]
-    public void OffsetsAreTheKernels()
+    public void Field_offsets_match_the_kernel()
     {
         Assert.Equal(24, Offset<FuseInHeader>(nameof(FuseInHeader.Uid)));
         Assert.Equal(4, Offset<FuseOutHeader>(nameof(FuseOutHeader.Error)));

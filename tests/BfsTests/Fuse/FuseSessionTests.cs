@@ -12,7 +12,7 @@ public sealed class FuseSessionTests : IDisposable
     private const uint Changed = 0;
     private const uint Unchanged = FuseConstants.OpenKeepCache;
 
-    private readonly FileSystemFixture _fixture = new();
+    private readonly LoopMount _fixture = new();
     private readonly HashSet<uint> _killed = [];
     private readonly List<Action> _later = [];
     private readonly TestKernel _kernel;
@@ -22,7 +22,7 @@ public sealed class FuseSessionTests : IDisposable
     public void Dispose() => _fixture.Dispose();
 
     [Fact]
-    public void InitAgreesOnWhatBothCan()
+    public void Init_agrees_on_the_features_of_both_sides()
     {
         (_, byte[] body) =
             Ask(FuseOpcode.Init, 0,
@@ -32,14 +32,13 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal((7u, 39u, 131072u, 1u << 20), (init.Major, init.Minor, init.MaxReadahead, init.MaxWrite));
         Assert.Equal((256, 64, 1u), (init.MaxPages, init.MaxBackground, init.TimeGranularity));
         ulong flags = init.Flags | ((ulong)init.Flags2 << 32);
-        const ulong notDone = (1ul << 6) | (1ul << 16) | (1ul << 20)
-            | (1ul << 24) | (1ul << 31);
+        const ulong notDone = (1ul << 6) | (1ul << 16) | (1ul << 20) | (1ul << 24) | (1ul << 31);
         Assert.Equal(0ul, flags & notDone);
         Assert.Equal((ulong)FuseInitFlags.DirectIoAllowMmap, flags & (ulong)FuseInitFlags.DirectIoAllowMmap);
     }
 
     [Fact]
-    public void InitOfAnOlderKernelIsShorter()
+    public void Init_of_an_older_kernel_is_shorter()
     {
         (int error, byte[] body) = Ask(FuseOpcode.Init, 0, Bytes(new FuseInitIn { Major = 7, Minor = 31, Flags = 1 }));
         Assert.Equal(0, error);
@@ -48,14 +47,16 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void CreateWriteReadRelease()
+    public void A_file_is_created_written_read_and_released()
     {
         (_, byte[] created) = Ask(FuseOpcode.Create, 1, Bytes(new FuseCreateIn { Flags = 2, Mode = 0x81A4 }),
             Name("a"));
         FuseEntryOut entry = MemoryMarshal.Read<FuseEntryOut>(created);
         ulong handle = MemoryMarshal.Read<FuseOpenOut>(created.AsSpan(128)).FileHandle;
-        Assert.Equal((7ul, 1ul, 2ul), (entry.Generation, entry.EntryValid, entry.Attr.Inode));
-        Assert.Equal((7ul << 32) | 2, entry.NodeId);
+        FileHandle file = _fixture.Drive.Find("a");
+        Assert.Equal(((ulong)file.Generation, 1ul, (ulong)file.Inode),
+            (entry.Generation, entry.EntryValid, entry.Attr.Inode));
+        Assert.Equal(((ulong)file.Generation << 32) | file.Inode, entry.NodeId);
         (_, byte[] written) = Ask(FuseOpcode.Write, entry.NodeId,
             Bytes(new FuseWriteIn { FileHandle = handle, Offset = 3, Size = 4 }), "data"u8.ToArray());
         Assert.Equal(4u, MemoryMarshal.Read<FuseWriteOut>(written).Size);
@@ -68,12 +69,12 @@ public sealed class FuseSessionTests : IDisposable
             Ask(FuseOpcode.Read, entry.NodeId, Bytes(new FuseReadIn { FileHandle = handle, Size = 100 })).Error);
         Assert.Equal(0, _fixture.Stack.OpenInodes);
         // The kernel said nothing of killing setuid, so the bits are kept.
-        Assert.Equal([(3ul, 4, (byte)2)], _fixture.Drive.Writes);
+        Assert.Equal([(3ul, 4, (byte)2)], _fixture.Client.Writes);
     }
 
     /// <summary>The kernel sends no fsync after a write that bypasses its pages.</summary>
     [Fact]
-    public void AnAppendWithSyncWaitsForTheDisks()
+    public void An_append_with_sync_waits_for_the_disks()
     {
         const uint flags = 1 | 0x400 | 0x1000;
         (_, byte[] created) = Ask(FuseOpcode.Create, 1, Bytes(new FuseCreateIn { Flags = flags, Mode = 0x81A4 }),
@@ -82,12 +83,12 @@ public sealed class FuseSessionTests : IDisposable
         (_, byte[] written) = Ask(FuseOpcode.Write, MemoryMarshal.Read<FuseEntryOut>(created).NodeId,
             Bytes(new FuseWriteIn { FileHandle = handle, Size = 4, Flags = flags }), "data"u8.ToArray());
         Assert.Equal(4u, MemoryMarshal.Read<FuseWriteOut>(written).Size);
-        Assert.Single(_fixture.Drive.Writes);
+        Assert.Single(_fixture.Client.Writes);
         Assert.Equal(_fixture.Invoker.Submitted.Count, _fixture.Invoker.Durable);
     }
 
     [Fact]
-    public void SyncBringsOpenFilesToTheDisksAndAsksNobodyIfNothingIsNew()
+    public void Syncfs_makes_open_files_durable_and_sends_nothing_if_all_are_clean()
     {
         foreach (string name in (string[])["a", "b"])
         {
@@ -95,13 +96,13 @@ public sealed class FuseSessionTests : IDisposable
         }
         Assert.Equal(0, Ask(FuseOpcode.SyncFs, 1, new byte[8]).Error);
         int operations = _fixture.Invoker.Submitted.Count;
-        Assert.Equal((2, operations), (_fixture.Drive.Writes.Count, _fixture.Invoker.Durable));
+        Assert.Equal((2, operations), (_fixture.Client.Writes.Count, _fixture.Invoker.Durable));
         Assert.Equal(0, Ask(FuseOpcode.SyncFs, 1, new byte[8]).Error);
         Assert.Equal(operations, _fixture.Invoker.Submitted.Count);
     }
 
     [Fact]
-    public void PagesAndAttributesAreKeptOnlyIfNothingChanged()
+    public void Pages_and_attributes_are_kept_only_if_nothing_changed()
     {
         FileHandle file = _fixture.Create("a").Handle;
         Assert.Equal(Changed, OpenAndRead(file, out bool invalidated));
@@ -117,7 +118,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void PagesHoldOnlyWhenAReadShowsThatTheyWereDropped()
+    public void Pages_hold_only_when_a_read_shows_that_they_were_dropped()
     {
         FileHandle file = _fixture.Create("a").Handle;
         ulong first = Open(file).FileHandle;
@@ -136,7 +137,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void AttributesHoldIfTheKernelCanHaveNoOlderOnes()
+    public void Attributes_hold_if_the_kernel_can_have_no_older_ones()
     {
         FileHandle file = _fixture.Create("a").Handle;
         Ask(FuseOpcode.Lookup, 1, Name("a"));
@@ -150,7 +151,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void WhatIsForgottenAsOftenAsItWasLookedUpIsGone()
+    public void A_node_is_dropped_when_all_its_lookups_are_forgotten()
     {
         FileHandle file = _fixture.Create("a").Handle;
         Ask(FuseOpcode.Lookup, 1, Name("a"));
@@ -171,14 +172,14 @@ public sealed class FuseSessionTests : IDisposable
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(2)]
-    public void The_kernel_tells_of_each_closing(uint openedFor)
+    public void No_open_suppresses_the_kernel_s_flush(uint openedFor)
     {
         const uint noFlush = 1 << 5;
         Assert.Equal(0u, Open(_fixture.Create("a").Handle, openedFor).OpenFlags & noFlush);
     }
 
     [Fact]
-    public void ContentIsAskedForOnlyIfTheKernelHasNoneAndReadsThroughItsPages()
+    public void Content_is_asked_for_only_if_the_kernel_has_none_and_reads_through_its_pages()
     {
         const uint directX86 = 0x4000, directArm = 0x10000;
         FileHandle file = _fixture.Create("a").Handle;
@@ -186,17 +187,17 @@ public sealed class FuseSessionTests : IDisposable
         Forget(file, 1);
         OpenAndRead(file, out _, directArm);
         Forget(file, 1);
-        Assert.DoesNotContain(FileOp.Open, _fixture.Drive.Log);
+        Assert.DoesNotContain(FileOp.Open, _fixture.Client.Log);
         OpenAndRead(file, out _);
         OpenAndRead(file, out _);
-        Assert.Single(_fixture.Drive.Log, FileOp.Open);
+        Assert.Single(_fixture.Client.Log, FileOp.Open);
         Forget(file, 1);
         OpenAndRead(file, out _);
-        Assert.Equal(2, _fixture.Drive.Log.Count(o => o == FileOp.Open));
+        Assert.Equal(2, _fixture.Client.Log.Count(o => o == FileOp.Open));
     }
 
     [Fact]
-    public void StrictFilesBypassThePageCache()
+    public void Strict_files_bypass_the_page_cache()
     {
         TestKernel strict = new(_fixture, strict: true);
         FileHandle file = _fixture.Create("a").Handle;
@@ -206,10 +207,10 @@ public sealed class FuseSessionTests : IDisposable
 
     /// <summary>Not so a page that was changed through a map, nor a descriptor that appends no longer.</summary>
     [Fact]
-    public void StrictWritesAppendIfTheDescriptorDoesNow()
+    public void Strict_writes_append_if_the_descriptor_does_now()
     {
         const uint append = 0x400;
-        using FileSystemFixture fixture = new(strict: true, attributeMicros: 0);
+        using LoopMount fixture = new(strict: true, attributeMicros: 0);
         TestKernel strict = new(fixture, strict: true);
         FileHandle file = fixture.Create("a").Handle;
         fixture.Drive.ChangeElsewhere(file, new byte[100]);
@@ -219,7 +220,7 @@ public sealed class FuseSessionTests : IDisposable
         Write(new FuseWriteIn { Flags = append });
         Write(new FuseWriteIn { Flags = append, WriteFlags = FuseConstants.WriteCache });
         Write(new FuseWriteIn());
-        Assert.Equal([100ul, 0, 0], fixture.Drive.Writes.Select(w => w.Item1));
+        Assert.Equal([100ul, 0, 0], fixture.Client.Writes.Select(w => w.Item1));
 
         void Write(FuseWriteIn write) =>
             strict.Ask(FuseOpcode.Write, file.Packed, Bytes(write with { FileHandle = handle, Size = 4 }),
@@ -227,18 +228,18 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void ListingWithAttributes()
+    public void A_listing_carries_attributes_and_continues_where_it_was_cut()
     {
-        _fixture.Create("a");
+        FileHandle file = _fixture.Create("a").Handle;
         ulong handle =
             MemoryMarshal.Read<FuseOpenOut>(Ask(FuseOpcode.OpenDir, 1, Bytes(new FuseOpenIn())).Body).FileHandle;
         (_, byte[] listing) =
             Ask(FuseOpcode.ReadDirPlus, 1, Bytes(new FuseReadIn { FileHandle = handle, Size = 4096 }));
         Assert.Equal(3 * 160, listing.Length);
         Assert.Equal(0ul, MemoryMarshal.Read<FuseEntryOut>(listing).NodeId);
-        Assert.Equal((7ul << 32) | 2, MemoryMarshal.Read<FuseEntryOut>(listing.AsSpan(320)).NodeId);
+        Assert.Equal(file.Packed, MemoryMarshal.Read<FuseEntryOut>(listing.AsSpan(320)).NodeId);
         FuseDirent dirent = MemoryMarshal.Read<FuseDirent>(listing.AsSpan(320 + 128));
-        Assert.Equal((2ul, FileLimits.EndCookie, 1u, 8u),
+        Assert.Equal(((ulong)file.Inode, FileLimits.EndCookie, 1u, 8u),
             (dirent.Inode, dirent.Offset, dirent.NameLength, dirent.Type));
         // What does not fit comes with the next request.
         (_, byte[] first) = Ask(FuseOpcode.ReadDir, 1, Bytes(new FuseReadIn { FileHandle = handle, Size = 70 }));
@@ -246,12 +247,12 @@ public sealed class FuseSessionTests : IDisposable
         (_, byte[] second) =
             Ask(FuseOpcode.ReadDir, 1, Bytes(new FuseReadIn { FileHandle = handle, Size = 70, Offset = 2 }));
         Assert.Equal("a", Encoding.UTF8.GetString(second.AsSpan(24, 1)));
-        Assert.Empty(
-            Ask(FuseOpcode.ReadDir, 1, Bytes(new FuseReadIn { FileHandle = handle, Size = 70, Offset = 3 })).Body);
+        FuseReadIn atEnd = new() { FileHandle = handle, Size = 70, Offset = dirent.Offset };
+        Assert.Empty(Ask(FuseOpcode.ReadDir, 1, Bytes(atEnd)).Body);
     }
 
     [Fact]
-    public void NamesOfMoreThan255BytesAreTooLong()
+    public void Names_of_more_than_255_bytes_are_too_long()
     {
         Assert.Equal(-2, Ask(FuseOpcode.Lookup, 1, Name(new string('x', 255))).Error);
         Assert.Equal(-36, Ask(FuseOpcode.Lookup, 1, Name(new string('x', 256))).Error);
@@ -263,10 +264,11 @@ public sealed class FuseSessionTests : IDisposable
     [InlineData(48)]
     [InlineData(53)]
     [InlineData(9999)]
-    public void WhatIsNotDoneIsEnosys(uint opcode) => Assert.Equal(-38, Ask((FuseOpcode)opcode, 1, new byte[64]).Error);
+    public void An_unsupported_request_gives_ENOSYS(uint opcode) =>
+        Assert.Equal(-38, Ask((FuseOpcode)opcode, 1, new byte[64]).Error);
 
     [Fact]
-    public void EveryRequestCutShortGetsAnErrorOrNothing()
+    public void Every_request_cut_short_gets_an_error_or_nothing()
     {
         FuseOpcode[] withBody =
         [
@@ -292,7 +294,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void RandomBytesHarmNothing()
+    public void Random_bytes_harm_nothing()
     {
         Random random = new(3);
         for (int i = 0; i < 20_000; i++)
@@ -315,7 +317,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void ASignalEndsWhatWaitsForASlotOnlyIfItKills()
+    public void A_signal_ends_a_queued_call_only_if_it_kills()
     {
         _fixture.Invoker.Held = true;
         for (ulong i = 0; i < 65; i++)
@@ -337,7 +339,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void KilledCallersDoNotWaitForTheReplicas()
+    public void Killed_callers_do_not_wait_for_the_replicas()
     {
         FileHandle file = _fixture.Create("a").Handle;
         _fixture.Invoker.Held = true;
@@ -358,7 +360,7 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
-    public void TimesBefore1970AndBeyondTheRange()
+    public void Times_before_1970_and_beyond_the_range_are_accepted()
     {
         FileHandle file = _fixture.Create("a").Handle;
         FuseSetAttrIn set = new() { Valid = FuseAttrValid.Mtime, Mtime = unchecked((ulong)-2), MtimeNanos = 500 };

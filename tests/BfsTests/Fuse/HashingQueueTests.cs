@@ -10,14 +10,15 @@ namespace BfsTests.Fuse;
 /// <summary>Operations whose blocks are hashed on other threads.</summary>
 public sealed class HashingQueueTests : IDisposable
 {
-    private readonly EventLoop _loop = new();
+    private readonly LoopMount _mount = new();
 
-    public void Dispose() => _loop.Dispose();
+    public void Dispose() => _mount.Dispose();
 
     [Fact]
-    public void They_keep_their_order_and_only_priority_operations_pass_them()
+    public void Hashed_operations_keep_their_order_and_only_priority_operations_pass_them()
     {
-        TestInvoker invoker = new(_loop, (_, _) => 0) { Held = true };
+        TestInvoker invoker = _mount.Invoker;
+        invoker.Held = true;
         TaskCompletionSource<Digest[]> first = new();
         Invoke(invoker, first.Task);
         Invoke(invoker, Task.FromResult(new Digest[2]));
@@ -25,16 +26,17 @@ public sealed class HashingQueueTests : IDisposable
         invoker.Flush();
         Assert.Empty(invoker.BlockCounts);
 
-        Invoke(invoker, hashing: null, CallToken.Priority);
+        Invoke(invoker, hashing: null, delivery: Delivery.Priority);
         first.SetResult(new Digest[1]);
         invoker.Flush();
         Assert.Equal([0, 1, 2, 0], invoker.BlockCounts);
     }
 
     [Fact]
-    public void One_that_is_cancelled_meanwhile_leaves_nothing_to_the_next()
+    public void A_cancelled_operation_leaves_no_digests_to_the_next()
     {
-        TestInvoker invoker = new(_loop, (_, _) => 0) { Held = true };
+        TestInvoker invoker = _mount.Invoker;
+        invoker.Held = true;
         CallToken call = new();
         Task<InvokeResult> cancelled = Invoke(invoker, new TaskCompletionSource<Digest[]>().Task, call);
         invoker.CancelQueued(call);
@@ -53,18 +55,18 @@ public sealed class HashingQueueTests : IDisposable
         var expected = new Digest[ContentDigest.BlocksIn(operation.Length)];
         ContentDigest.DigestBlocks(operation, expected);
 
-        Task<Digest[]> hashing = BlockHashing.Start(_loop, operation, new BlockedPool());
+        Task<Digest[]> hashing = BlockHashing.Start(_mount.Loop, operation, new BlockedPool());
         for (int i = 0; !hashing.IsCompleted; i++)
         {
             Assert.InRange(i, 0, 10);
-            _loop.RunOnce();
+            _mount.Loop.RunOnce();
         }
         Assert.Equal(expected, await hashing);
-        Assert.Equal(expected, await BlockHashing.Start(_loop, operation, TaskScheduler.Default));
+        Assert.Equal(expected, await BlockHashing.Start(_mount.Loop, operation, TaskScheduler.Default));
     }
 
     [Fact]
-    public void The_request_has_the_same_digest()
+    public void A_request_s_digest_can_be_made_from_its_blocks()
     {
         byte[] operation = new byte[(100 * ContentDigest.BlockBytes) + 29];
         new Random(1).NextBytes(operation);
@@ -79,10 +81,12 @@ public sealed class HashingQueueTests : IDisposable
         Assert.True(Request.TryParse(message, format, out Request request) && request.DigestIsRight());
     }
 
-    private static Task<InvokeResult> Invoke(TestInvoker invoker, Task<Digest[]>? hashing, CallToken? call = null)
+    private static Task<InvokeResult> Invoke(TestInvoker invoker, Task<Digest[]>? hashing, CallToken? call = null,
+        Delivery delivery = Delivery.Normal)
     {
         invoker.Hashing = hashing;
-        return invoker.InvokeAsync((byte[])[(byte)FileOp.Write], readOnly: false, default, call).AsTask();
+        byte[] operation = [(byte)FileOp.Write];
+        return ((IRpcInvoker)invoker).InvokeAsync(operation, readOnly: false, default, call, delivery).AsTask();
     }
 
     private sealed class BlockedPool : TaskScheduler

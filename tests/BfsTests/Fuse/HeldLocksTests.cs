@@ -8,9 +8,9 @@ public sealed class HeldLocksTests : IDisposable
 {
     private static readonly FileLock s_flock = new(LockKind.Exclusive, OfWhole: true, Owner: 7, 0, ulong.MaxValue);
 
-    private readonly VolatileDrive _drive = new();
-    private readonly VolatileMount _mount;
-    private readonly VolatileMount _other;
+    private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true };
+    private readonly TimedMount _mount;
+    private readonly TimedMount _other;
 
     public HeldLocksTests() => (_mount, _other) = (new(_drive, delegates: true), new(_drive, delegates: false));
 
@@ -34,11 +34,10 @@ public sealed class HeldLocksTests : IDisposable
         // No other mount has used the drive for so long that the replicas keep no removed file.
         _drive.Idle(60);
         _other.Files.Release(_other.Open(made.Handle));
-        _drive.CutOff(1);
-        ValueTask<Errno> removal = _other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "file"u8);
-        ValueTask<Outcome<OpenFile>> opening =
-            _other.Files.OpenAsync(FileSystemFixture.Root, made.Handle, OpenMode.Read);
-        _drive.Reconnect(1);
+        _drive[1].IsCutOff = true;
+        ValueTask<Errno> removal = _other.Files.UnlinkAsync(LoopMount.Root, FileHandle.Root, "file"u8);
+        ValueTask<Outcome<OpenFile>> opening = _other.Files.OpenAsync(LoopMount.Root, made.Handle, OpenMode.Read);
+        _drive[1].Reconnect();
         Assert.Equal((Errno.Ok, Errno.ESTALE), (_drive.Wait(removal), _drive.Wait(opening).Error));
     }
 
@@ -51,17 +50,15 @@ public sealed class HeldLocksTests : IDisposable
         (OpenFile expected, OpenFile other) = (_other.Create("file"), _other.Create("other"));
         _other.Files.Release(expected);
         _other.Files.Release(other);
-        Assert.Equal(Errno.Ok, _drive.Wait(_mount.Files.RenameAsync(FileSystemFixture.Root, FileHandle.Root, "other"u8,
+        Assert.Equal(Errno.Ok, _drive.Wait(_mount.Files.RenameAsync(LoopMount.Root, FileHandle.Root, "other"u8,
             FileHandle.Root, "file"u8, RenameFlags.None)));
         // No other mount has used the drive for so long that the replicas keep no removed file.
         _drive.Idle(60);
         _other.Files.Release(_other.Open(other.Handle));
-        _drive.CutOff(1);
-        ValueTask<Errno> removal =
-            _other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "file"u8, expected.Handle);
-        ValueTask<Outcome<OpenFile>> opening =
-            _other.Files.OpenAsync(FileSystemFixture.Root, other.Handle, OpenMode.ReadWrite);
-        _drive.Reconnect(1);
+        _drive[1].IsCutOff = true;
+        ValueTask<Errno> removal = _other.Files.UnlinkAsync(LoopMount.Root, FileHandle.Root, "file"u8, expected.Handle);
+        ValueTask<Outcome<OpenFile>> opening = _other.Files.OpenAsync(LoopMount.Root, other.Handle, OpenMode.ReadWrite);
+        _drive[1].Reconnect();
         Outcome<OpenFile> opened = _drive.Wait(opening);
         Assert.Equal((Errno.Ok, opens), (_drive.Wait(removal), opened.Error));
         if (!opened.Failed)
@@ -71,11 +68,11 @@ public sealed class HeldLocksTests : IDisposable
             _other.Files.Release(opened.Value);
             _drive.Idle(1);
         }
-        Assert.Equal(Errno.ESTALE, _drive.Wait(_other.Files.GetAttrAsync(FileSystemFixture.Root, other.Handle)).Error);
+        Assert.Equal(Errno.ESTALE, _drive.Wait(_other.Files.GetAttrAsync(LoopMount.Root, other.Handle)).Error);
     }
 
     private void RemoveThere(string name) => Assert.Equal(Errno.Ok,
-        _drive.Wait(_other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, VolatileMount.Bytes(name))));
+        _drive.Wait(_other.Files.UnlinkAsync(LoopMount.Root, FileHandle.Root, TimedMount.Bytes(name))));
 
     /// <summary>Only the replicas can tell.</summary>
     private void IsUsable(OpenFile file) =>
@@ -87,11 +84,11 @@ public sealed class HeldLocksTests : IDisposable
     public void A_lock_on_a_file_that_a_quiet_mount_has_created_is_renewed(bool takesLong)
     {
         _drive.Idle(12);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         ValueTask<Outcome<OpenFile>> creating =
-            _mount.Files.CreateAsync(FileSystemFixture.Root, FileHandle.Root, "lock"u8, 0x1a4, OpenMode.ReadWrite);
+            _mount.Files.CreateAsync(LoopMount.Root, FileHandle.Root, "lock"u8, 0x1a4, OpenMode.ReadWrite);
         _drive.Idle(takesLong ? 15 : 0);
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         OpenFile file = _drive.Wait(creating).Value;
         Assert.Equal(Errno.Ok, _mount.Lock(file));
         OtherIsKeptOutForAMinute(file.Handle);
@@ -103,13 +100,13 @@ public sealed class HeldLocksTests : IDisposable
         FileHandle handle = _other.Create("lock").Handle;
         OpenFile file = _drive.Wait(_mount.Files.OpenAsync(new Caller(1000, 1000), handle, OpenMode.Read)).Value;
         Assert.Equal(Errno.Ok, _mount.Lock(file));
-        Assert.False(_drive.Wait(_other.Files.SetAttrAsync(FileSystemFixture.Root, handle,
+        Assert.False(_drive.Wait(_other.Files.SetAttrAsync(LoopMount.Root, handle,
             new AttributeChange(SetAttrMask.Mode, 0, 0, 0, 0, 0, 0))).Failed);
         OtherIsKeptOutForAMinute(handle);
     }
 
     [Fact]
-    public void What_was_written_under_a_lock_is_sent_before_the_delegation_is_returned()
+    public void Writes_under_a_lock_are_sent_before_the_delegation_is_returned()
     {
         _mount.WarmUp();
         OpenFile file = _mount.Create("file");
@@ -171,13 +168,13 @@ public sealed class HeldLocksTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.Lock(locked));
         _drive.Idle(10.1);
         Assert.Equal(Errno.EAGAIN, _other.Lock(there));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         for (int i = 0; i < 5; i++)
         {
             _drive.Idle(5);
             Assert.Equal(Errno.EAGAIN, _other.Lock(there));
         }
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         OtherIsKeptOutForAMinute(locked.Handle);
         IsUsable(file);
     }

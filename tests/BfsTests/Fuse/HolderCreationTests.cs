@@ -1,5 +1,5 @@
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.VolatileMount;
+using static BfsTests.Fuse.TimedMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
@@ -9,9 +9,9 @@ public sealed class HolderCreationTests : IDisposable
 {
     private readonly PartialHolders _holders = new();
 
-    private VolatileDrive Drive => _holders.Drive;
+    private TestDrive Drive => _holders.Drive;
 
-    private VolatileMount Holder => _holders.Mounts[0];
+    private TimedMount Holder => _holders.Mounts[0];
 
     private FileHandle Home => _holders.Homes[0];
 
@@ -21,24 +21,24 @@ public sealed class HolderCreationTests : IDisposable
     public void The_new_file_is_held() => Assert.True(Holder.Files.IsDelegated(Drive.Wait(MakeFifo()).Value.Handle));
 
     [Fact]
-    public void It_is_not_held_if_the_directory_s_return_overtakes_the_creation()
+    public void The_new_file_is_not_held_if_the_directory_s_return_overtakes_the_creation()
     {
         Assert.True(Holder.Files.IsDelegated(Home));
-        Drive.CutOff(0);
+        Drive[0].IsCutOff = true;
         ValueTask<Outcome<FileAttributes>> creating = MakeFifo();
         ValueTask<Outcome<FileAttributes>> recalling =
-            _holders.Mounts[1].Files.LookupAsync(FileSystemFixture.Root, Home, Bytes("missing"));
+            _holders.Mounts[1].Files.LookupAsync(LoopMount.Root, Home, Bytes("missing"));
         Drive.Idle(0.05);
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         FileHandle fifo = Drive.Wait(creating).Value.Handle;
         Assert.Equal(Errno.ENOENT, Drive.Wait(recalling).Error);
         Assert.Equal((true, false), (Holder.Mutator.HasDelegation, Holder.Files.IsDelegated(fifo)));
 
         // The replicas agree: another mount gets it without a recall.
-        int operations = Drive.OperationsOf(0);
-        Assert.Equal((fifo, operations), (_holders.Mounts[1].Stat(fifo).Handle, Drive.OperationsOf(0)));
+        int operations = Drive[0].Log.Count;
+        Assert.Equal((fifo, operations), (_holders.Mounts[1].Stat(fifo).Handle, Drive[0].Log.Count));
     }
 
     private ValueTask<Outcome<FileAttributes>> MakeFifo() =>
-        Holder.Files.MknodAsync(FileSystemFixture.Root, Home, Bytes("fifo"), ModeBits.Fifo | 0x1a4, rdev: 0);
+        Holder.Files.MknodAsync(LoopMount.Root, Home, Bytes("fifo"), ModeBits.Fifo | 0x1a4, rdev: 0);
 }

@@ -1,6 +1,7 @@
 using BfsClient.Fuse;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
@@ -8,9 +9,9 @@ using static BfsTests.Fuse.TestKernel;
 namespace BfsTests.Fuse;
 
 /// <summary>A bug fails the call that meets it; one in work that changes depend on ends the relay.</summary>
-public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
+public sealed class InternalErrorTests : IDisposable, IRpcInvoker, IFuseReplies
 {
-    private readonly FileSystemFixture _fixture = new();
+    private readonly LoopMount _fixture = new();
     private readonly List<string> _log = [];
     private readonly List<FuseOutHeader> _replies = [];
     private readonly FuseSession _session;
@@ -20,7 +21,7 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
 
     public InternalErrorTests()
     {
-        var options = MountStackOptions.For(new BfsClient.MountOptions(), FileSystemFixture.Root, lease: null);
+        var options = MountStackOptions.For(new BfsClient.MountOptions(), LoopMount.Root, lease: null);
         MountStack stack = new(this, options, () => 0, (_, _) => { }, _log.Add);
         _session = new FuseSession(stack.Files, this,
             new FuseSessionOptions { AttributeMicros = 0, EntryMicros = 0, Strict = false, ReadaheadBytes = 0 },
@@ -46,7 +47,7 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
     }
 
     [Fact]
-    public void A_program_that_repeats_it_does_not_flood_the_log()
+    public void A_repeated_internal_error_does_not_flood_the_log()
     {
         _throwsAtOnce = true;
         for (int i = 0; i < 100; i++)
@@ -74,11 +75,11 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
             Assert.Throws<UntrustedStateException>(() => calls.Start(Call())).InnerException);
     }
 
-    public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null) => _throwsAtOnce ? throw new InvalidOperationException()
+    ValueTask<InvokeResult> IRpcInvoker.InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
+        CallToken? call, Delivery delivery) => _throwsAtOnce ? throw new InvalidOperationException()
             : ThenThrowAsync(_fixture.Invoker.InvokeAsync(operation, readOnly, body, call));
 
-    void IInvoker.CancelQueued(CallToken call) => _fixture.Invoker.CancelQueued(call);
+    void IRpcInvoker.CancelQueued(CallToken call) => _fixture.Invoker.CancelQueued(call);
 
     void IFuseReplies.Send(ReadOnlySpan<byte> message) =>
         _replies.Add(System.Runtime.InteropServices.MemoryMarshal.Read<FuseOutHeader>(message));
@@ -91,12 +92,8 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
 
     private Errno Ask(FuseOpcode opcode, byte[] body)
     {
-        SynchronizationContext.SetSynchronizationContext(null);
         _session.Receive(Message(opcode, FileHandle.Root.Packed, _unique += 2, body));
-        while (Outstanding > 0)
-        {
-            _fixture.Loop.RunOnce();
-        }
+        _fixture.Settle();
         return (Errno)(-Assert.Single(_replies, reply => reply.Unique == _unique).Error);
     }
 }

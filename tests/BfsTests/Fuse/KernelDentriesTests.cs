@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.CachingMount;
+using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;
@@ -8,7 +8,7 @@ namespace BfsTests.Fuse;
 /// <summary>Calls that come through names in the kernel's cache which another mount has changed.</summary>
 public sealed class KernelDentriesTests : IDisposable
 {
-    private readonly CachingMount _mount = new();
+    private readonly KernelMount _mount = new();
 
     public void Dispose() => _mount.Dispose();
 
@@ -23,9 +23,9 @@ public sealed class KernelDentriesTests : IDisposable
         _mount.Close(file, handle);
         Rename(directory, "new", Root, "f");
         _mount.Close(file, _mount.Open(file));
-        _mount.Operations = 0;
+        _mount.Operations.Clear();
         Assert.Equal("text", _mount.Read(file, _mount.Open(file)));
-        Assert.Equal((0, 0), (_mount.Operations, _mount.Invalidations.Count));
+        Assert.Equal((0, 0), (_mount.Operations.Count, _mount.Invalidations.Count));
     }
 
     [Fact]
@@ -34,10 +34,10 @@ public sealed class KernelDentriesTests : IDisposable
         _mount.MakeElsewhere(Root, "f");
         ulong file = _mount.LookUp(Root, "f");
         _mount.MakeElsewhere(Root, "other");
-        _mount.Operations = 0;
+        _mount.Operations.Clear();
         _mount.Open(file);
         _mount.Open(file);
-        Assert.Equal(1, _mount.Operations);
+        Assert.Equal(1, _mount.Operations.Count);
     }
 
     [Fact]
@@ -67,8 +67,8 @@ public sealed class KernelDentriesTests : IDisposable
         ulong handle = _mount.Open(log, WriteOnly);
         // This mount sends no heartbeats, so the replicas free the replaced file.
         _mount.RenameElsewhere(Root, "doc", "log");
-        _mount.Service.Pass(TimeSpan.FromHours(1));
-        _mount.Service.DoChores();
+        _mount.Drive.Skip(TimeSpan.FromHours(1));
+        _mount.Drive.DoChores();
         _mount.Write(log, handle, 0, "text");
         Assert.Equal(Errno.ESTALE,
             _mount.Status(FuseOpcode.Flush, log, Bytes(new FuseFlushIn { FileHandle = handle })));
@@ -177,7 +177,7 @@ public sealed class KernelDentriesTests : IDisposable
         _mount.MakeElsewhere(Root, "f");
         ulong file = _mount.LookUp(Root, "f");
         _mount.RenameElsewhere(Root, "f", "g");
-        _mount.Service.Holds = true;
+        _mount.Drive.Own.IsCutOff = true;
         _mount.Kernel.Receive(Message(FuseOpcode.GetAttr, file, unique: 1, new byte[16]));
         _mount.PassSeconds(40);
         _mount.Kernel.Settle();

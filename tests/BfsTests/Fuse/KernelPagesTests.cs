@@ -3,7 +3,7 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.CachingMount;
+using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;
@@ -16,7 +16,7 @@ public sealed class KernelPagesTests : IDisposable
     private const uint Unlocked = 2;
     private const uint Append = 0x400;
 
-    private readonly CachingMount _mount = new();
+    private readonly KernelMount _mount = new();
 
     public void Dispose() => _mount.Dispose();
 
@@ -66,7 +66,7 @@ public sealed class KernelPagesTests : IDisposable
     [InlineData(true)]
     public void Mapped_pages_are_written_back_before_another_mount_can_have_the_lock(bool delegates)
     {
-        using CachingMount mount = new(delegates);
+        using KernelMount mount = new(delegates);
         mount.MakeElsewhere(Root, "f", "old");
         ulong file = mount.LookUp(Root, "f"), handle = mount.Open(file, ReadWrite);
         Lock(mount, file, handle, Exclusive);
@@ -77,8 +77,7 @@ public sealed class KernelPagesTests : IDisposable
         mount.Write(file, handle, 0, "new");
         Assert.True(delegates ? !shared.IsCompleted : mount.Kernel.Session.ActiveRequests == 1);
         mount.Invalidating.Set();
-        Assert.Equal((true, 0, 0L),
-            (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Stack.DirtyBytes));
+        Assert.Equal((true, 0, 0L), (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Stack.DirtyBytes));
     }
 
     [Theory]
@@ -87,7 +86,7 @@ public sealed class KernelPagesTests : IDisposable
     public void Attributes_that_the_kernel_may_take_late_are_cached_only_under_the_delegation(bool delegates,
         ulong seconds)
     {
-        using CachingMount mount = new(delegates);
+        using KernelMount mount = new(delegates);
         ulong file = mount.Create(Root, "f").Node;
         Assert.Equal(seconds, mount.Reply<FuseAttrOut>(FuseOpcode.SetAttr, file,
             Bytes(new FuseSetAttrIn { Valid = FuseAttrValid.Mode, Mode = 0x180 })).AttrValid);
@@ -156,15 +155,15 @@ public sealed class KernelPagesTests : IDisposable
         const uint punch = 3;
         (ulong file, ulong handle) = OpenAndRead("data");
         _mount.WriteElsewhere(file, offset, "data");
-        _mount.Operations = 0;
+        _mount.Operations.Clear();
         Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Fallocate, file,
             Bytes(new FuseFallocateIn { FileHandle = handle, Length = 1ul << 32, Mode = punch })));
-        Assert.InRange(_mount.Operations, 1, mostOperations);
+        Assert.InRange(_mount.Operations.Count, 1, mostOperations);
         Assert.Equal(new byte[4], _mount.Kernel.Ask(FuseOpcode.Read, file,
             Bytes(new FuseReadIn { FileHandle = handle, Offset = offset, Size = 4096 })).Body);
     }
 
-    private static void Lock(CachingMount mount, ulong file, ulong handle, uint type, ulong owner = 1) =>
+    private static void Lock(KernelMount mount, ulong file, ulong handle, uint type, ulong owner = 1) =>
         Assert.Equal(Errno.Ok, mount.Status(FuseOpcode.SetLock, file, Bytes(new FuseLockIn
         {
             FileHandle = handle,

@@ -13,14 +13,14 @@ public class KernelViewTests
     private readonly KernelView _view = new();
 
     [Fact]
-    public void TheFirstAttributesOfANodeHold()
+    public void The_first_attributes_of_a_node_hold()
     {
         _view.NoteSent(Of(5, ctime: 1), lookups: 1);
         Assert.True(Hold(Of(5, ctime: 1)));
     }
 
     [Fact]
-    public void OlderAttributesThatComeLaterMayBeThoseThatTheKernelTakes()
+    public void Older_attributes_that_come_later_may_be_those_that_the_kernel_takes()
     {
         _view.NoteSent(Of(5, ctime: 2), lookups: 1);
         _view.NoteSent(Of(5, ctime: 1), lookups: 1);
@@ -30,7 +30,7 @@ public class KernelViewTests
     }
 
     [Fact]
-    public void PagesDoNotHoldAfterAChangeWasUndone()
+    public void Pages_do_not_hold_after_a_change_was_undone()
     {
         _view.NoteSent(Of(5, ctime: 1), lookups: 1);
         _view.PagesDropped(Of(5, ctime: 1));
@@ -43,7 +43,7 @@ public class KernelViewTests
     }
 
     [Fact]
-    public void WhatWasDroppedForWantOfRoomIsNotTakenForNew()
+    public void An_evicted_node_is_not_taken_for_a_new_one()
     {
         _view.NoteSent(Of(5, ctime: 1), lookups: 1);
         for (uint inode = 6; inode < 5 + KernelView.MaxNodes + 1; inode++)
@@ -55,7 +55,7 @@ public class KernelViewTests
     }
 
     [Fact]
-    public void WantOfRoomSparesWhatWasToldLast()
+    public void Eviction_spares_the_newest_nodes()
     {
         for (uint inode = 1; inode <= KernelView.MaxNodes + 1; inode++)
         {

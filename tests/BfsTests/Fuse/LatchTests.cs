@@ -7,7 +7,7 @@ public class LatchTests
     [Fact]
     public void All_waiters_resume_on_the_thread_that_sets_it()
     {
-        LeasingService.RunContinuationsHere();
+        TestDrive.RunContinuationsHere();
         Latch arrival = new();
         List<int> threads = [];
         async void Wait()

@@ -1,21 +1,21 @@
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
-using static BfsTests.Fuse.VolatileMount;
+using static BfsTests.Fuse.TimedMount;
 
 namespace BfsTests.Fuse;
 
 /// <summary>A holder is cut off and copies warm7 to a name that another mount takes, so the copy is lost.</summary>
 public sealed class LatePrefixTests : IDisposable
 {
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
 
     private readonly PartialHolders _holders = new();
 
-    private VolatileDrive Drive => _holders.Drive;
+    private TestDrive Drive => _holders.Drive;
 
-    private VolatileMount Holder => _holders.Mounts[0];
+    private TimedMount Holder => _holders.Mounts[0];
 
-    private VolatileMount Other => _holders.Mounts[1];
+    private TimedMount Other => _holders.Mounts[1];
 
     private FileHandle Home => _holders.Homes[0];
 
@@ -46,7 +46,7 @@ public sealed class LatePrefixTests : IDisposable
         _holders.Save(Other, Home, "copy", "theirs");
         ValueTask<Errno> removing = Destroy("remove");
         Assert.False(removing.IsCompleted);
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         Assert.Equal((Errno.EIO, "x"), (Drive.Wait(removing), Load(Other, Home, "warm7")));
     }
 
@@ -105,11 +105,11 @@ public sealed class LatePrefixTests : IDisposable
     {
         CutOffAndCopy();
         LoseTheCopy();
-        Drive.CutOff(0);
+        Drive[0].IsCutOff = true;
         CallToken call = new();
         ValueTask<Errno> resuming = Holder.Stack.ResumeAsync(call);
         call.Interrupted = true;
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         Drive.Wait(resuming);
         Assert.Equal(Errno.EROFS, Drive.Wait(Destroy("remove")));
     }
@@ -140,7 +140,7 @@ public sealed class LatePrefixTests : IDisposable
         CutOffAndCopy();
         Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
         _holders.Save(Other, Home, "unrelated", "theirs");
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         Drive.Idle(0.5);
         Assert.Equal(("x", null), (Load(Other, Home, "copy"), Load(Other, Home, "warm7")));
         Assert.Equal(0, Holder.Stack.LostMutations);
@@ -152,10 +152,10 @@ public sealed class LatePrefixTests : IDisposable
         Assert.Equal(Errno.Ok, Holder.FsyncDirectory(Home));
         _holders.Save(Holder, Home, "copy", "x");
         Drive.Idle(0.02);
-        Drive.CutOff(0);
+        Drive[0].IsCutOff = true;
         Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
         Drive.LosePower();
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         Drive.Idle(0.5);
         Assert.Equal((null, "x"), (Load(Other, Home, "copy"), Load(Other, Home, "warm7")));
         Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
@@ -164,11 +164,11 @@ public sealed class LatePrefixTests : IDisposable
     [Fact]
     public void Each_refused_change_of_a_file_is_logged_and_counted()
     {
-        Drive.CutOff(0);
+        Drive[0].IsCutOff = true;
         _holders.Save(Holder, Home, "warm7", "a");
         _holders.Save(Holder, Home, "warm7", "b");
         _holders.Save(Other, Home, "warm7", "c");
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         Drive.Idle(0.5);
         Assert.Equal((2, 2), (Holder.Log.Count("warm7: an acknowledged"), Holder.Stack.LostMutations));
     }
@@ -177,14 +177,14 @@ public sealed class LatePrefixTests : IDisposable
     {
         _holders.Save(Holder, Home, "warm6", "w");
         Drive.Idle(0.02);
-        Drive.CutOff(0);
+        Drive[0].IsCutOff = true;
         _holders.Save(Holder, Home, "copy", "x");
     }
 
     private void LoseTheCopy()
     {
         _holders.Save(Other, Home, "copy", "theirs");
-        Drive.Reconnect(0);
+        Drive[0].Reconnect();
         Drive.Idle(0.5);
     }
 

@@ -9,7 +9,7 @@ public sealed class LeasePriorityTests
     [Fact]
     public void Renewals_overtake_the_operations_that_wait_for_a_slot()
     {
-        using FileSystemFixture fixture = new(slots: 1, timers: false);
+        using LoopMount fixture = new(slots: 1, timers: false);
         OpenFile file = fixture.Create("locked");
         var wanted = new FileLock(LockKind.Exclusive, OfWhole: true, Owner: 1, 0, ulong.MaxValue);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.SetLockAsync(file, wanted, waits: false, call: null)));
@@ -28,10 +28,10 @@ public sealed class LeasePriorityTests
 
     /// <summary>Until it arrives, the replicas refuse every operation, renewals included.</summary>
     [Fact]
-    public void So_does_the_recall_of_a_delegation()
+    public void A_recall_overtakes_the_operations_that_wait_for_a_slot()
     {
-        using FileSystemFixture fixture = new(slots: 1,
-            service: (_, result) => BitConverter.TryWriteBytes(result, (int)Errno.EDELEGATED) ? sizeof(int) : 0);
+        using LoopMount fixture = new(slots: 1);
+        fixture.Client.FailNext(FileOp.Write, Errno.EDELEGATED);
         var invoker = new RecallingInvoker(fixture.Invoker, new Credentials(0, 0, []), () => 0, fixture.Loop.AddTimer);
         fixture.Invoker.Held = true;
         for (int i = 0; i < 5; i++)

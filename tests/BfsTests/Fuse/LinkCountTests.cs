@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.CachingMount;
+using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;
@@ -8,7 +8,7 @@ namespace BfsTests.Fuse;
 /// <summary>The kernel's link count of a file with three names, of which this mount removes some.</summary>
 public sealed class LinkCountTests : IDisposable
 {
-    private readonly CachingMount _mount = new();
+    private readonly KernelMount _mount = new();
     private readonly ulong _file;
 
     public LinkCountTests()
@@ -42,7 +42,7 @@ public sealed class LinkCountTests : IDisposable
     }
 
     [Fact]
-    public void It_learns_of_a_name_that_another_mount_adds()
+    public void The_kernel_learns_of_a_name_that_another_mount_adds()
     {
         Unlink("c");
         Unlink("b");
@@ -51,7 +51,7 @@ public sealed class LinkCountTests : IDisposable
     }
 
     [Fact]
-    public void It_learns_of_another_size()
+    public void The_kernel_learns_of_a_size_that_another_mount_sets()
     {
         Unlink("c");
         _mount.WriteElsewhere(_file, 4, " and more");
@@ -59,7 +59,7 @@ public sealed class LinkCountTests : IDisposable
     }
 
     [Fact]
-    public void Its_own_write_does_not_count_as_such()
+    public void A_local_write_does_not_count_as_another_mount_s_change()
     {
         ulong handle = _mount.Open(_file, WriteOnly);
         _mount.Write(_file, handle, 4, " and more");

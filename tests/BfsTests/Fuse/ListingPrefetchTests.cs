@@ -11,23 +11,18 @@ public sealed class ListingPrefetchTests : IDisposable
 {
     private static readonly Caller Somebody = new(Uid: 7, Gid: 7);
 
-    private readonly SnfsdDrive _drive = new(16 << 20);
-    private readonly FileSystemFixture _fixture;
+    private readonly LoopMount _fixture;
     private long _nowMicros = 1;
 
     public ListingPrefetchTests()
     {
-        _fixture = new FileSystemFixture(service: _drive.As(0), clock: () => _nowMicros);
+        _fixture = new LoopMount( clock: () => _nowMicros);
         // So that the root directory is not cached.
         _fixture.Files.Release(_fixture.Create("a"));
         _nowMicros += 2_000_000;
     }
 
-    public void Dispose()
-    {
-        _fixture.Dispose();
-        _drive.Dispose();
-    }
+    public void Dispose() => _fixture.Dispose();
 
     [Fact]
     public void Attributes_and_names_come_together()
@@ -47,7 +42,7 @@ public sealed class ListingPrefetchTests : IDisposable
     }
 
     [Fact]
-    public void What_was_changed_here_since_is_listed()
+    public void A_local_change_after_the_prefetch_is_listed()
     {
         OpenFile root = Open();
         Attributes();
@@ -56,9 +51,9 @@ public sealed class ListingPrefetchTests : IDisposable
     }
 
     [Fact]
-    public void What_was_changed_in_another_directory_leaves_the_listing()
+    public void A_change_in_another_directory_keeps_the_prefetched_listing()
     {
-        OpenFile directory = _fixture.Files.OpenDirectory(FileSystemFixture.Root, MakeDirectory());
+        OpenFile directory = _fixture.Files.OpenDirectory(LoopMount.Root, MakeDirectory());
         Asks(() => Assert.Equal(". .. 0 1 2",
             Names(OpenWithAttributes(directory, () => _fixture.Files.Release(_fixture.Create("c"))), unsettled: "..")),
             FileOp.Readdir, FileOp.Create);
@@ -66,18 +61,18 @@ public sealed class ListingPrefetchTests : IDisposable
     }
 
     [Fact]
-    public void A_rename_anywhere_makes_it_be_listed_again()
+    public void Any_rename_discards_the_prefetched_listing()
     {
-        OpenFile directory = _fixture.Files.OpenDirectory(FileSystemFixture.Root, MakeDirectory());
+        OpenFile directory = _fixture.Files.OpenDirectory(LoopMount.Root, MakeDirectory());
         void Rename() => _fixture.Wait(
-            _fixture.Files.RenameAsync(FileSystemFixture.Root, FileHandle.Root, "a"u8, directory.Handle, "3"u8,
+            _fixture.Files.RenameAsync(LoopMount.Root, FileHandle.Root, "a"u8, directory.Handle, "3"u8,
                 RenameFlags.None));
         Asks(() => Assert.Equal(". .. 0 1 2 3", Names(OpenWithAttributes(directory, Rename))), FileOp.Readdir,
             FileOp.Rename, FileOp.Readdir);
     }
 
     [Fact]
-    public void What_has_become_old_is_fetched_again()
+    public void An_expired_listing_is_fetched_again()
     {
         OpenFile root = Open();
         Attributes();
@@ -100,7 +95,7 @@ public sealed class ListingPrefetchTests : IDisposable
     {
         OpenFile root = Open();
         _fixture.Invoker.Held = true;
-        Task<Outcome<FileAttributes>> attributes = _fixture.Files.GetAttrAsync(FileSystemFixture.Root, FileHandle.Root)
+        Task<Outcome<FileAttributes>> attributes = _fixture.Files.GetAttrAsync(LoopMount.Root, FileHandle.Root)
             .AsTask();
         Task<Errno> listing = _fixture.Files.ReadDirectoryAsync(root, 0, 4096, null).AsTask();
         _fixture.Invoker.ExecuteBoth(secondFirst: false, lateFirst: true);
@@ -110,11 +105,10 @@ public sealed class ListingPrefetchTests : IDisposable
     }
 
     [Fact]
-    public void A_user_who_may_not_list_it_still_gets_its_attributes()
+    public void A_user_who_may_not_list_a_directory_still_gets_its_attributes()
     {
         AttributeChange change = new(SetAttrMask.Mode, 0x1C9, 0, 0, 0, 0, 0);
-        Assert.False(
-            _fixture.Wait(_fixture.Files.SetAttrAsync(FileSystemFixture.Root, FileHandle.Root, change)).Failed);
+        Assert.False(_fixture.Wait(_fixture.Files.SetAttrAsync(LoopMount.Root, FileHandle.Root, change)).Failed);
         _nowMicros += 2_000_000;
         _fixture.Files.OpenDirectory(Somebody, FileHandle.Root);
         Asks(() => Assert.Equal(0x41C9u, Attributes(Somebody).Mode), FileOp.Readdir, FileOp.GetAttr);
@@ -129,12 +123,12 @@ public sealed class ListingPrefetchTests : IDisposable
 
     private FileHandle MakeDirectory(int names = 3)
     {
-        FileHandle directory = _fixture.Wait(_fixture.Files.MkdirAsync(FileSystemFixture.Root, FileHandle.Root, "d"u8,
+        FileHandle directory = _fixture.Wait(_fixture.Files.MkdirAsync(LoopMount.Root, FileHandle.Root, "d"u8,
             0x1FF)).Value.Handle;
         for (int i = 0; i < names; i++)
         {
             byte[] name = Encoding.UTF8.GetBytes($"{i}");
-            _fixture.Files.Release(_fixture.Wait(_fixture.Files.CreateAsync(FileSystemFixture.Root, directory, name,
+            _fixture.Files.Release(_fixture.Wait(_fixture.Files.CreateAsync(LoopMount.Root, directory, name,
                 0x1A4, OpenMode.ReadWrite)).Value);
         }
         _nowMicros += 2_000_000;
@@ -143,17 +137,17 @@ public sealed class ListingPrefetchTests : IDisposable
 
     private OpenFile OpenWithAttributes(OpenFile directory, Action meanwhile)
     {
-        Assert.False(_fixture.Wait(_fixture.Files.GetAttrAsync(FileSystemFixture.Root, directory.Handle)).Failed);
+        Assert.False(_fixture.Wait(_fixture.Files.GetAttrAsync(LoopMount.Root, directory.Handle)).Failed);
         meanwhile();
         return directory;
     }
 
-    private OpenFile Open() => _fixture.Files.OpenDirectory(FileSystemFixture.Root, FileHandle.Root);
+    private OpenFile Open() => _fixture.Files.OpenDirectory(LoopMount.Root, FileHandle.Root);
 
     private FileAttributes Attributes(Caller? caller = null)
     {
         Outcome<FileAttributes> outcome = _fixture.Wait(_fixture.Files.GetAttrAsync(caller
-            ?? FileSystemFixture.Root, FileHandle.Root));
+            ?? LoopMount.Root, FileHandle.Root));
         Assert.Equal(Errno.Ok, outcome.Error);
         return outcome.Value;
     }
@@ -161,8 +155,8 @@ public sealed class ListingPrefetchTests : IDisposable
     /// <summary>As another mount sees them.</summary>
     private FileAttributes Direct()
     {
-        using FileSystemFixture other = new(service: _drive.As(0));
-        FileAttributes attributes = other.Wait(other.Files.GetAttrAsync(FileSystemFixture.Root, FileHandle.Root)).Value;
+        using LoopMount other = new(drive: _fixture.Drive);
+        FileAttributes attributes = other.Wait(other.Files.GetAttrAsync(LoopMount.Root, FileHandle.Root)).Value;
         _fixture.Invoker.Submitted.AddRange(other.Invoker.Submitted);
         return attributes;
     }

@@ -10,9 +10,9 @@ public sealed class LockSignalTests : IDisposable
     private const uint Shared = 0, Exclusive = 1, Unlock = 2;
     private const int Interrupted = -(int)Errno.EINTR;
 
-    private readonly SnfsdDrive _drive = new();
-    private readonly FileSystemFixture _fixture;
-    private readonly FileSystemFixture _other;
+    private readonly TestDrive _drive = new();
+    private readonly LoopMount _fixture;
+    private readonly LoopMount _other;
     private readonly TestKernel _kernel;
     private readonly List<Action> _later = [];
     private readonly OpenFile _there;
@@ -21,8 +21,8 @@ public sealed class LockSignalTests : IDisposable
 
     public LockSignalTests()
     {
-        _other = new(service: _drive.As(0));
-        _fixture = new(service: _drive.As(1), timers: false);
+        _other = new(drive: _drive);
+        _fixture = new(drive: _drive, client: 1, timers: false);
         Assert.Equal(Errno.Ok, _other.Wait(_other.Stack.StartAsync()));
         _there = _other.Create("f");
         _kernel = new TestKernel(_fixture, later: _later.Add);

@@ -9,14 +9,14 @@ public sealed class LocksElsewhereTests : IDisposable
     private static readonly FileLock s_whole =
         new(LockKind.Exclusive, OfWhole: true, Owner: 7, First: 0, Last: ulong.MaxValue);
 
-    private readonly SnfsdDrive _drive = new();
-    private readonly FileSystemFixture _fixture;
-    private readonly FileSystemFixture _other;
+    private readonly TestDrive _drive = new();
+    private readonly LoopMount _fixture;
+    private readonly LoopMount _other;
 
     public LocksElsewhereTests()
     {
-        _other = new(service: _drive.As(0));
-        _fixture = new(service: _drive.As(1)) { HasDelegation = true };
+        _other = new(drive: _drive);
+        _fixture = new(drive: _drive, client: 1) { HasDelegation = true };
         Assert.Equal((Errno.Ok, Errno.Ok),
             (_other.Wait(_other.Stack.StartAsync()), _fixture.Wait(_fixture.Stack.StartAsync())));
     }
@@ -30,11 +30,11 @@ public sealed class LocksElsewhereTests : IDisposable
 
     private int Told => _fixture.Invoker.Submitted.Count(o => o.Op == FileOp.SetLocks);
 
-    private static Errno Lock(FileSystemFixture fixture, OpenFile file, FileLock? wanted = null) =>
+    private static Errno Lock(LoopMount fixture, OpenFile file, FileLock? wanted = null) =>
         fixture.Wait(fixture.Files.SetLockAsync(file, wanted ?? s_whole, waits: false, call: null));
 
-    private static OpenFile Open(FileSystemFixture fixture, FileHandle file) =>
-        fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, file, OpenMode.Read)).Value;
+    private static OpenFile Open(LoopMount fixture, FileHandle file) =>
+        fixture.Wait(fixture.Files.OpenAsync(LoopMount.Root, file, OpenMode.Read)).Value;
 
     private void Share()
     {
@@ -91,7 +91,7 @@ public sealed class LocksElsewhereTests : IDisposable
     }
 
     [Fact]
-    public void Others_may_have_locked_a_file_since_it_was_made()
+    public void A_file_created_under_an_earlier_delegation_is_locked_at_the_replicas()
     {
         OpenFile file = _fixture.Create("f");
         Share();
@@ -101,7 +101,7 @@ public sealed class LocksElsewhereTests : IDisposable
     }
 
     [Fact]
-    public void Others_may_have_locked_a_file_that_they_made()
+    public void A_file_that_another_mount_created_is_locked_at_the_replicas()
     {
         OpenFile made = _other.Create("f");
         Assert.Equal(Errno.Ok, Lock(_other, made));
@@ -118,7 +118,7 @@ public sealed class LocksElsewhereTests : IDisposable
             OpenFile file = madeHere ? _fixture.Create($"f{i}") : Open(_fixture, _other.Create($"f{i}").Handle);
             Assert.Equal(Errno.Ok, Lock(_fixture, file));
             _fixture.Files.Release(file);
-            Settle();
+            _fixture.Settle();
             Assert.Equal(0, _fixture.Stack.OpenInodes);
         }
         Assert.Equal(madeHere, Told == 0);
@@ -167,16 +167,8 @@ public sealed class LocksElsewhereTests : IDisposable
             _fixture.Loop.RunOnce();
         }
         Assert.Equal(Errno.Ok, Lock(_fixture, Open(_fixture, files[^1].Handle)));
-        Settle();
+        _fixture.Settle();
         Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, files[^1].Handle)));
-    }
-
-    private void Settle()
-    {
-        while (_fixture.Invoker.Outstanding > 0)
-        {
-            _fixture.Loop.RunOnce();
-        }
     }
 
     /// <summary>As many as replicas keep for a client and a file.</summary>

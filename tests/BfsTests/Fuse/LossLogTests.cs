@@ -7,8 +7,8 @@ public sealed class LossLogTests
     [Fact]
     public void A_lost_write_is_logged_by_its_path_although_the_directory_is_not_cached()
     {
-        using var drive = new VolatileDrive();
-        VolatileMount mount = new(drive, delegates: false), other = new(drive, delegates: false);
+        using var drive = new TestDrive(TestDrive.SmallBytes) { CanLosePower = true };
+        TimedMount mount = new(drive, delegates: false), other = new(drive, delegates: false);
         OpenFile file = mount.Create("file");
         other.Create("theirs");
         mount.Create("second");

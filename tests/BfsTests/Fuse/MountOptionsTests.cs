@@ -5,7 +5,7 @@ namespace BfsTests.Fuse;
 public class MountOptionsTests
 {
     [Fact]
-    public void NothingGivesTheDefaults()
+    public void An_empty_string_gives_the_defaults()
     {
         Assert.True(MountOptions.TryParse("", out MountOptions options, out string error), error);
         Assert.Equal(new MountOptions(), options);
@@ -14,7 +14,7 @@ public class MountOptionsTests
     }
 
     [Fact]
-    public void WordsAndValues()
+    public void Words_and_values_are_parsed()
     {
         Assert.True(MountOptions.TryParse(
             "allow_other,ro,suid,dev,noexec,attr_timeout=0.5,entry_timeout=3,readahead=256,fsname=mine,soft,timeo=50",
@@ -30,7 +30,7 @@ public class MountOptionsTests
     }
 
     [Fact]
-    public void StrictCachesNothing()
+    public void Strict_caches_nothing()
     {
         Assert.True(MountOptions.TryParse("strict,attr_timeout=5", out MountOptions options, out _));
         Assert.Equal((true, 0, 0), (options.Strict, options.AttributeMillis, options.EntryMillis));
@@ -42,7 +42,7 @@ public class MountOptionsTests
     [InlineData("timeo=7", 0)]
     [InlineData("soft,hard", 0)]
     [InlineData("hard,soft", 60_000)]
-    public void SoftAndHard(string text, int millis)
+    public void The_last_of_soft_and_hard_decides_the_timeout(string text, int millis)
     {
         Assert.True(MountOptions.TryParse(text, out MountOptions options, out _));
         Assert.Equal(millis, options.SoftTimeoutMillis);
@@ -52,14 +52,14 @@ public class MountOptionsTests
     [InlineData("defaults,_netdev,nofail,noatime,x-systemd.automount,x-gvfs-hide")]
     [InlineData("rw,relatime,lazytime,silent")]
     [InlineData(" ro , rw ,,")]
-    public void WordsOfFstabAreAccepted(string text) =>
+    public void Words_of_fstab_are_accepted(string text) =>
         Assert.True(MountOptions.TryParse(text, out _, out string error), error);
 
     [Theory]
     [InlineData("ro,suid,dev,noexec,rw,nosuid,nodev,exec", "")]
     [InlineData("rw,nosuid,nodev,exec,ro,suid,dev,noexec", "ro,suid,dev,noexec")]
     [InlineData("inlinecrypt", "")]
-    public void LaterWordsWin(string text, string sameAs)
+    public void Later_words_win(string text, string sameAs)
     {
         Assert.True(MountOptions.TryParse(text, out MountOptions options, out _));
         Assert.True(MountOptions.TryParse(sameAs, out MountOptions expected, out _));
@@ -81,7 +81,7 @@ public class MountOptionsTests
     [InlineData("fsname=", "name is missing")]
     [InlineData("snapshot", "a snapshot's name")]
     [InlineData("snapshot=../a", "a snapshot's name")]
-    public void WhatIsWrongIsSaid(string text, string expected)
+    public void An_invalid_option_is_explained(string text, string expected)
     {
         Assert.False(MountOptions.TryParse(text, out _, out string error));
         Assert.Contains(expected, error, StringComparison.Ordinal);

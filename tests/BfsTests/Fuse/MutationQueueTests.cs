@@ -48,9 +48,9 @@ public sealed class MutationQueueTests
     [InlineData(2, false)]
     [InlineData(3, false)]
     [InlineData(4, true)]
-    public void All_arrive_once_and_in_order_and_nobody_waits_longer_than_for_what_was_there(ulong seed, bool inCall)
+    public void Mutations_arrive_once_and_in_order_and_a_flush_waits_for_no_later_ones(ulong seed, bool inCall)
     {
-        LeasingService.RunContinuationsHere();
+        TestDrive.RunContinuationsHere();
         var random = new SimRandom(seed);
         var waiting = new List<(int Made, Task Done)>();
         _replicas.CompletesInCall = inCall;
@@ -93,7 +93,7 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
-    public void What_is_made_at_once_goes_together()
+    public void Concurrent_mutations_share_a_batch()
     {
         for (int i = 0; i < 130; i++)
         {
@@ -108,7 +108,7 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
-    public void When_one_is_lost_those_that_overtook_it_go_again_together()
+    public void Batches_that_overtook_a_lost_one_are_resent_together()
     {
         for (int i = 0; i < 4 * FileLimits.MaxChanges; i++)
         {
@@ -129,7 +129,7 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
-    public void Nothing_new_is_sent_while_some_go_again()
+    public void New_batches_wait_for_resent_ones()
     {
         for (int i = 0; i < 3; i++)
         {
@@ -147,7 +147,7 @@ public sealed class MutationQueueTests
     [Theory]
     [InlineData(100, 512)]
     [InlineData(FileLimits.MaxTransferBytes, 16)]
-    public void So_much_is_answered_before_the_replicas_have_any(int bytes, int changes)
+    public void The_queue_throttles_at_its_bound(int bytes, int changes)
     {
         do
         {
@@ -158,7 +158,7 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
-    public void When_an_operation_fails_each_of_its_changes_is_told_of()
+    public void A_failed_batch_reports_each_of_its_mutations()
     {
         Add(10);
         Add(20);
@@ -172,12 +172,12 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
-    public async Task What_waits_is_sent_to_the_disks_and_what_was_sent_is_not_known_to_be_there()
+    public async Task A_sync_makes_only_unsent_batches_durable()
     {
         Assert.False(await _queue.SyncAsync());
         Add(10);
         ValueTask<bool> first = _queue.SyncAsync(), again = _queue.SyncAsync();
-        Assert.Equal([CallToken.Durable], _replicas.Calls);
+        Assert.Equal([Delivery.Durable], _replicas.Calls);
         _replicas.Complete(Errno.Ok);
         Assert.True(await first && await again);
 
@@ -196,7 +196,7 @@ public sealed class MutationQueueTests
 
     private Task<bool> Sync(int bytes = 10)
     {
-        LeasingService.RunContinuationsHere();
+        TestDrive.RunContinuationsHere();
         Add(bytes);
         return _queue.SyncAsync().AsTask();
     }
@@ -245,7 +245,7 @@ public sealed class MutationQueueTests
     [Theory]
     [InlineData(3, 2)]
     [InlineData(7, 3)]
-    public void What_needs_several_operations_shares_a_write_too_but_not_without_end(int operations, int writes)
+    public void A_bounded_number_of_batches_share_a_durable_write(int operations, int writes)
     {
         Task<bool> first = Sync();
         Task<bool>[] others = [.. Enumerable.Range(0, operations).Select(_ => Sync(FileLimits.MaxTransferBytes / 2))];
@@ -258,11 +258,11 @@ public sealed class MutationQueueTests
         }
         Assert.All(others, s => Assert.True(s.IsCompletedSuccessfully && s.Result));
         Assert.Equal((1 + operations, writes),
-            (_replicas.Calls.Count, _replicas.Calls.Count(call => call == CallToken.Durable)));
+            (_replicas.Calls.Count, _replicas.Calls.Count(call => call == Delivery.Durable)));
     }
 
     /// <summary>Answers every change with success and nothing else, when the test wants, if it is its turn.</summary>
-    private sealed class Replicas : IInvoker
+    private sealed class Replicas : IRpcInvoker
     {
         private readonly List<(byte[] Operation, Memory<byte> Body, TaskCompletionSource<InvokeResult> Task)>
             _underWay = [];
@@ -275,7 +275,7 @@ public sealed class MutationQueueTests
 
         public int Outstanding => _underWay.Count;
 
-        public List<CallToken?> Calls { get; } = [];
+        public List<Delivery> Calls { get; } = [];
 
         public int MostOutstanding { get; private set; }
 
@@ -284,11 +284,11 @@ public sealed class MutationQueueTests
         }
 
         public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-            CallToken? call = null)
+            CallToken? call, Delivery delivery)
         {
-            LeasingService.RunContinuationsHere();
+            TestDrive.RunContinuationsHere();
             Assert.InRange(operation.Length, 1, Limits.MaxOperationBytes);
-            Calls.Add(call);
+            Calls.Add(delivery);
             var task = new TaskCompletionSource<InvokeResult>();
             _underWay.Add((operation.ToArray(), body, task));
             MostOutstanding = Math.Max(MostOutstanding, Outstanding);
@@ -311,13 +311,15 @@ public sealed class MutationQueueTests
             _underWay.RemoveAt(index);
             WireReader reader = new(operation.AsSpan(12..));
             WireWriter body = new(room.Span);
-            status = reader.U64() is < FileLimits.Late and var before && before != (ulong)Hits
-                ? Errno.EAGAIN : status;
+            if (reader.U64() is < FileLimits.Late and var before && before != (ulong)Hits)
+            {
+                status = Errno.EAGAIN;
+            }
             if (status != Errno.EAGAIN)
             {
                 Execute(ref reader, ref body);
             }
-            LeasingService.RunContinuationsHere();
+            TestDrive.RunContinuationsHere();
             task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, MayBeKept: true));
             return true;
         }

@@ -13,13 +13,13 @@ public class OpenContentTests
     [InlineData(1)]
     [InlineData(5000)]
     [InlineData(Most)]
-    public void WhatIsReadAfterTheOpeningIsThereAlready(int bytes)
+    public void Reads_after_an_open_need_no_request(int bytes)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, bytes);
         OpenFile opened = Open(fixture, file);
-        Assert.Equal(FileOp.Open, fixture.Drive.Log[^1]);
-        fixture.Drive.Log.Clear();
+        Assert.Equal(FileOp.Open, fixture.Client.Log[^1]);
+        fixture.Client.Log.Clear();
         byte[] read = new byte[Most];
         int half = bytes / 2;
         Assert.Equal(half, Read(fixture, opened, 0, read.AsMemory(0, half)));
@@ -27,48 +27,48 @@ public class OpenContentTests
         Assert.Equal(bytes - half, Read(fixture, opened, (ulong)half, read.AsMemory(half)));
         Assert.Equal(Pattern(bytes), read[..bytes]);
         Assert.Equal(bytes, Read(fixture, opened, 0, read));
-        Assert.Empty(fixture.Drive.Log);
+        Assert.Empty(fixture.Client.Log);
     }
 
     [Theory]
     [InlineData(0, 0)]
     [InlineData(Most + 1, 1)]
-    public void LargerFilesAreReadFromTheReplicas(int bytes, int asked)
+    public void Larger_files_are_read_from_the_replicas(int bytes, int asked)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, bytes);
         OpenFile opened = Open(fixture, file);
         Assert.Equal((ulong)bytes, opened.Attributes.SizeBytes);
-        fixture.Drive.Log.Clear();
+        fixture.Client.Log.Clear();
         Assert.Equal(Math.Min(bytes, 100), Read(fixture, opened, 0, new byte[100]));
-        Assert.Equal(Enumerable.Repeat(FileOp.Read, asked), fixture.Drive.Log);
+        Assert.Equal(Enumerable.Repeat(FileOp.Read, asked), fixture.Client.Log);
     }
 
     [Theory]
     [InlineData(OpenMode.Write)]
     [InlineData(OpenMode.ReadWrite | OpenMode.Truncate)]
-    public void AnOpenThatWillNotReadFetchesNoData(OpenMode mode)
+    public void An_open_that_will_not_read_fetches_no_data(OpenMode mode)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);
         Open(fixture, file, mode);
-        Assert.DoesNotContain(FileOp.Open, fixture.Drive.Log);
+        Assert.DoesNotContain(FileOp.Open, fixture.Client.Log);
     }
 
     [Theory]
     [InlineData(true, 1_000_000)]
     [InlineData(false, 0)]
-    public void MountsThatKeepNothingAskForNoContent(bool strict, long attributeMicros)
+    public void Mounts_that_keep_nothing_ask_for_no_content(bool strict, long attributeMicros)
     {
-        using FileSystemFixture fixture = new(strict, attributeMicros: attributeMicros);
+        using LoopMount fixture = new(strict, attributeMicros: attributeMicros);
         Open(fixture, NewFile(fixture, 100));
-        Assert.DoesNotContain(FileOp.Open, fixture.Drive.Log);
+        Assert.DoesNotContain(FileOp.Open, fixture.Client.Log);
     }
 
     [Fact]
-    public void ContentIsNotUsedLongAfterTheOpening()
+    public void Content_is_not_used_long_after_the_opening()
     {
-        using FileSystemFixture fixture = new(attributeMicros: 5_000);
+        using LoopMount fixture = new(attributeMicros: 5_000);
         FileHandle file = NewFile(fixture, 100);
         OpenFile opened = Open(fixture, file);
         fixture.Drive.ChangeElsewhere(file, Pattern(50));
@@ -79,9 +79,9 @@ public class OpenContentTests
     }
 
     [Fact]
-    public void OwnWritesAndTruncationsAreReadBack()
+    public void Own_writes_and_truncations_are_read_back()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);
         OpenFile reader = Open(fixture, file);
         OpenFile writer = Open(fixture, file, OpenMode.Write);
@@ -91,7 +91,7 @@ public class OpenContentTests
         Assert.Equal(Pattern(100), read[50..150]);
         reader = Open(fixture, file, OpenMode.ReadWrite);
         AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, 10, 0, 0);
-        fixture.Wait(fixture.Files.SetAttrAsync(FileSystemFixture.Root, file, cut));
+        fixture.Wait(fixture.Files.SetAttrAsync(LoopMount.Root, file, cut));
         Assert.Equal(10, Read(fixture, reader, 0, read));
         fixture.Wait(fixture.Files.WriteAsync(reader, 0, "mine"u8, true));
         Assert.Equal(10, Read(fixture, reader, 0, read));
@@ -103,13 +103,13 @@ public class OpenContentTests
     [InlineData(false, true)]
     [InlineData(true, false)]
     [InlineData(true, true)]
-    public void AWriteThatIsUnderWayWithTheOpeningIsReadBack(bool secondFirst, bool lateFirst)
+    public void A_write_in_flight_during_the_open_is_read_back(bool secondFirst, bool lateFirst)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);
         OpenFile writer = Open(fixture, file, OpenMode.Write);
         fixture.Invoker.Held = true;
-        Task<Outcome<OpenFile>> opened = fixture.Files.OpenAsync(FileSystemFixture.Root, file, OpenMode.Read
+        Task<Outcome<OpenFile>> opened = fixture.Files.OpenAsync(LoopMount.Root, file, OpenMode.Read
             | OpenMode.WithContent).AsTask();
         _ = fixture.Files.WriteAsync(writer, 0, "mine"u8, true);
         fixture.Invoker.ExecuteBoth(secondFirst, lateFirst);
@@ -123,14 +123,14 @@ public class OpenContentTests
     [InlineData(false, true)]
     [InlineData(true, false)]
     [InlineData(true, true)]
-    public void ATruncationThatIsUnderWayWithTheOpeningIsSeen(bool secondFirst, bool lateFirst)
+    public void A_truncation_in_flight_during_the_open_is_seen(bool secondFirst, bool lateFirst)
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);
         fixture.Invoker.Held = true;
         AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, 10, 0, 0);
-        Task<Outcome<Attributes>> truncated = fixture.Files.SetAttrAsync(FileSystemFixture.Root, file, cut).AsTask();
-        Task<Outcome<OpenFile>> opened = fixture.Files.OpenAsync(FileSystemFixture.Root, file, OpenMode.Read
+        Task<Outcome<Attributes>> truncated = fixture.Files.SetAttrAsync(LoopMount.Root, file, cut).AsTask();
+        Task<Outcome<OpenFile>> opened = fixture.Files.OpenAsync(LoopMount.Root, file, OpenMode.Read
             | OpenMode.WithContent).AsTask();
         fixture.Invoker.ExecuteBoth(secondFirst, lateFirst);
         Assert.Equal(10ul, fixture.Wait(truncated).Value.SizeBytes);
@@ -138,15 +138,15 @@ public class OpenContentTests
     }
 
     [Fact]
-    public void ATruncationOfWhichNothingWasHeardEndsTheUseOfContent()
+    public void A_truncation_that_times_out_invalidates_the_data()
     {
         long nowMicros = 0;
-        using FileSystemFixture fixture = new(timeoutMicros: 20_000, clock: () => nowMicros);
+        using LoopMount fixture = new(timeoutMicros: 20_000, clock: () => nowMicros);
         FileHandle file = NewFile(fixture, 100);
         OpenFile opened = Open(fixture, file);
         fixture.Invoker.Held = true;
         AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, 10, 0, 0);
-        var truncating = fixture.Files.SetAttrAsync(FileSystemFixture.Root, file, cut);
+        var truncating = fixture.Files.SetAttrAsync(LoopMount.Root, file, cut);
         nowMicros += 20_000;
         Assert.Equal(Errno.EIO, fixture.Wait(truncating).Error);
         fixture.Invoker.ExecuteAll();
@@ -155,9 +155,9 @@ public class OpenContentTests
     }
 
     [Fact]
-    public void ANewOpeningSeesWhatOthersDidAndSoDoReadsThroughOlderOnes()
+    public void A_new_open_shows_another_mount_s_changes_to_older_opens_too()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);
         OpenFile older = Open(fixture, file);
         fixture.Drive.ChangeElsewhere(file, Pattern(77));
@@ -169,38 +169,38 @@ public class OpenContentTests
     }
 
     [Fact]
-    public void AttributesThatTellOfAChangeEndTheUseOfContent()
+    public void Attributes_that_tell_of_a_change_end_the_use_of_content()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);
         OpenFile opened = Open(fixture, file);
         fixture.Drive.ChangeElsewhere(file, Pattern(77));
-        fixture.Wait(fixture.Files.LookupAsync(FileSystemFixture.Root, FileHandle.Root, "a"u8));
+        fixture.Wait(fixture.Files.LookupAsync(LoopMount.Root, FileHandle.Root, "a"u8));
         Assert.Equal(77, Read(fixture, opened, 0, new byte[200]));
     }
 
     [Fact]
-    public void ContentsTakeBoundedMemory()
+    public void Contents_take_bounded_memory()
     {
-        using FileSystemFixture fixture = new(maxDataBytes: 10 * 100);
+        using LoopMount fixture = new(maxDataBytes: 10 * 100);
         OpenFile[] opened = [.. Enumerable.Range(0, 20).Select(i => Open(fixture, NewFile(fixture, 100, $"{i}")))];
-        fixture.Drive.Log.Clear();
+        fixture.Client.Log.Clear();
         Assert.All(opened, f => Assert.Equal(100, Read(fixture, f, 0, new byte[200])));
-        Assert.Equal(10, fixture.Drive.Log.Count(o => o == FileOp.Read));
+        Assert.Equal(10, fixture.Client.Log.Count(o => o == FileOp.Read));
         Assert.All(opened, fixture.Files.Release);
         Assert.Equal(0, fixture.Stack.OpenInodes);
     }
 
     [Fact]
-    public void OpeningsThatFailKeepNothing()
+    public void Openings_that_fail_keep_nothing()
     {
-        using FileSystemFixture fixture = new();
+        using LoopMount fixture = new();
         Outcome<OpenFile> outcome =
-            fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, new FileHandle(77, 7), OpenMode.WithContent));
+            fixture.Wait(fixture.Files.OpenAsync(LoopMount.Root, new FileHandle(77, 7), OpenMode.WithContent));
         Assert.Equal((Errno.ESTALE, 0), (outcome.Error, fixture.Stack.OpenInodes));
     }
 
-    private static FileHandle NewFile(FileSystemFixture fixture, int bytes, string name = "a")
+    private static FileHandle NewFile(LoopMount fixture, int bytes, string name = "a")
     {
         OpenFile file = fixture.Create(name);
         fixture.Drive.ChangeElsewhere(file.Handle, Pattern(bytes));
@@ -208,15 +208,15 @@ public class OpenContentTests
         return file.Handle;
     }
 
-    private static OpenFile Open(FileSystemFixture fixture, FileHandle file, OpenMode mode = OpenMode.Read)
+    private static OpenFile Open(LoopMount fixture, FileHandle file, OpenMode mode = OpenMode.Read)
     {
         Outcome<OpenFile> outcome =
-            fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, file, mode | OpenMode.WithContent));
+            fixture.Wait(fixture.Files.OpenAsync(LoopMount.Root, file, mode | OpenMode.WithContent));
         Assert.Equal(Errno.Ok, outcome.Error);
         return outcome.Value;
     }
 
-    private static int Read(FileSystemFixture fixture, OpenFile file, ulong offset, Memory<byte> destination)
+    private static int Read(LoopMount fixture, OpenFile file, ulong offset, Memory<byte> destination)
     {
         Outcome<int> outcome = fixture.Wait(fixture.Files.ReadAsync(file, offset, destination, null));
         Assert.Equal(Errno.Ok, outcome.Error);

@@ -9,15 +9,15 @@ namespace BfsTests.Fuse;
 /// </summary>
 public sealed class OpenElsewhereTests : IDisposable
 {
-    private readonly SnfsdDrive _drive = new();
-    private readonly FileSystemFixture _fixture;
-    private readonly FileSystemFixture _other;
+    private readonly TestDrive _drive = new();
+    private readonly LoopMount _fixture;
+    private readonly LoopMount _other;
     private long _nowMicros;
 
     public OpenElsewhereTests()
     {
-        _other = new(service: _drive.As(0));
-        _fixture = new(service: _drive.As(1), clock: () => _nowMicros, timers: false);
+        _other = new(drive: _drive);
+        _fixture = new(drive: _drive, client: 1, clock: () => _nowMicros, timers: false);
     }
 
     public void Dispose()
@@ -30,7 +30,7 @@ public sealed class OpenElsewhereTests : IDisposable
     private int Said => _fixture.Invoker.Submitted.Count(o => o.Op == FileOp.KeepOpen);
 
     private OpenFile Open(FileHandle file) =>
-        _fixture.Wait(_fixture.Files.OpenAsync(FileSystemFixture.Root, file, OpenMode.Read)).Value;
+        _fixture.Wait(_fixture.Files.OpenAsync(LoopMount.Root, file, OpenMode.Read)).Value;
 
     /// <summary>Ten seconds later.</summary>
     private void Pass()
@@ -39,10 +39,7 @@ public sealed class OpenElsewhereTests : IDisposable
         Action[] due = [.. _fixture.Timers.Where(t => t.Time == TimeSpan.FromSeconds(10)).Select(t => t.Action)];
         _fixture.Timers.Clear();
         Array.ForEach(due, a => a());
-        while (_fixture.Stack.BackgroundOperations > 0)
-        {
-            _fixture.Loop.RunOnce();
-        }
+        _fixture.RunUntil(() => _fixture.Stack.BackgroundOperations == 0);
     }
 
     [Fact]
@@ -98,23 +95,22 @@ public sealed class OpenElsewhereTests : IDisposable
         _other.Files.Release(created);
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         OpenFile open = Open(created.Handle);
-        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "f"u8)));
+        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.UnlinkAsync(LoopMount.Root, FileHandle.Root, "f"u8)));
         _nowMicros += 2_000_000;
         byte[] text = new byte[10];
         Assert.Equal(4, _fixture.Wait(_fixture.Files.ReadAsync(open, 0, text, null)).Value);
-        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.GetAttrAsync(FileSystemFixture.Root, open.Handle)).Error);
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.GetAttrAsync(LoopMount.Root, open.Handle)).Error);
         Assert.True(Open(created.Handle).WasRemoved);
         _nowMicros += 2_000_000;
         // Another one that the kernel only remembers.
-        Assert.Equal(Errno.ESTALE,
-            _other.Wait(_other.Files.GetAttrAsync(FileSystemFixture.Root, created.Handle)).Error);
+        Assert.Equal(Errno.ESTALE, _other.Wait(_other.Files.GetAttrAsync(LoopMount.Root, created.Handle)).Error);
     }
 
     /// <summary>Puts a new file in the place of "f", as another mount would.</summary>
     private void Replace()
     {
         _other.Files.Release(_other.Create("new"));
-        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.RenameAsync(FileSystemFixture.Root, FileHandle.Root, "new"u8,
+        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.RenameAsync(LoopMount.Root, FileHandle.Root, "new"u8,
             FileHandle.Root, "f"u8, default)));
         _nowMicros += 2_000_000;
     }
@@ -154,13 +150,12 @@ public sealed class OpenElsewhereTests : IDisposable
         _other.Files.Release(created);
         // The mount's last heartbeat has expired.
         _nowMicros += 60_000_000;
-        _drive.Pass(TimeSpan.FromMinutes(1));
+        _drive.Skip(TimeSpan.FromMinutes(1));
         _fixture.Invoker.Held = true;
-        ValueTask<Outcome<OpenFile>> opening =
-            _fixture.Files.OpenAsync(FileSystemFixture.Root, file, OpenMode.Read);
+        ValueTask<Outcome<OpenFile>> opening = _fixture.Files.OpenAsync(LoopMount.Root, file, OpenMode.Read);
         _fixture.Invoker.Execute(0);
         _fixture.Invoker.Held = false;
-        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "f"u8)));
+        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.UnlinkAsync(LoopMount.Root, FileHandle.Root, "f"u8)));
         _fixture.Invoker.ExecuteAll();
         Outcome<OpenFile> opened = _fixture.Wait(opening);
         Assert.True(opened.Error == Errno.ESTALE

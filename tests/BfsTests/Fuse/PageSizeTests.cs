@@ -8,7 +8,7 @@ namespace BfsTests.Fuse;
 /// <summary>Kernels for arm64 may have pages of 16 or 64 KiB.</summary>
 public sealed class PageSizeTests : IDisposable
 {
-    private readonly CachingMount _mount = new();
+    private readonly KernelMount _mount = new();
 
     public void Dispose() => _mount.Dispose();
 
@@ -26,10 +26,10 @@ public sealed class PageSizeTests : IDisposable
     [Fact]
     public void A_directory_is_listed_into_a_buffer_above_that_limit()
     {
-        _mount.MakeElsewhere(CachingMount.Root, "entry");
+        _mount.MakeElsewhere(KernelMount.Root, "entry");
         ulong directory =
-            _mount.Reply<FuseOpenOut>(FuseOpcode.OpenDir, CachingMount.Root, Bytes(new FuseOpenIn())).FileHandle;
-        (int error, byte[] listing) = _mount.Kernel.Ask(FuseOpcode.ReadDir, CachingMount.Root,
+            _mount.Reply<FuseOpenOut>(FuseOpcode.OpenDir, KernelMount.Root, Bytes(new FuseOpenIn())).FileHandle;
+        (int error, byte[] listing) = _mount.Kernel.Ask(FuseOpcode.ReadDir, KernelMount.Root,
             Bytes(new FuseReadIn { FileHandle = directory, Size = 16 << 20 }));
         Assert.Equal(Errno.Ok, (Errno)(-error));
         Assert.True(listing.AsSpan().IndexOf("entry"u8) > 0);

@@ -1,7 +1,7 @@
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
-using static BfsTests.Fuse.VolatileMount;
+using static BfsTests.Fuse.TimedMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
@@ -9,24 +9,24 @@ namespace BfsTests.Fuse;
 /// <summary>Several mounts with partial delegations: what spans them stays right.</summary>
 public sealed class PartialHolderTests : IDisposable
 {
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
 
     private readonly PartialHolders _holders = new();
-    private readonly VolatileDrive _drive;
-    private readonly VolatileMount[] _mounts;
+    private readonly TestDrive _drive;
+    private readonly TimedMount[] _mounts;
     private readonly FileHandle[] _homes;
 
     public PartialHolderTests() => (_drive, _mounts, _homes) = (_holders.Drive, _holders.Mounts, _holders.Homes);
 
-    private VolatileMount First => _mounts[0];
+    private TimedMount First => _mounts[0];
 
-    private VolatileMount Second => _mounts[1];
+    private TimedMount Second => _mounts[1];
 
     public void Dispose() => _holders.Dispose();
 
     private long Fill(int mount, string prefix, int files) => _holders.Fill(mount, prefix, files);
 
-    private void Save(VolatileMount mount, FileHandle directory, string name, string text) =>
+    private void Save(TimedMount mount, FileHandle directory, string name, string text) =>
         _holders.Save(mount, directory, name, text);
 
     [Fact]
@@ -51,8 +51,8 @@ public sealed class PartialHolderTests : IDisposable
     public void A_local_lock_reaches_the_replicas_before_another_mount_has_the_file()
     {
         OpenFile file = First.Create("locked", _homes[0]);
-        int operations = _drive.OperationsOf(0);
-        Assert.Equal((Errno.Ok, operations), (First.Lock(file), _drive.OperationsOf(0)));
+        int operations = _drive[0].Log.Count;
+        Assert.Equal((Errno.Ok, operations), (First.Lock(file), _drive[0].Log.Count));
         OpenFile same = Second.Open(Second.Find("locked", _homes[0]).Value.Handle);
         Assert.Equal(Errno.EAGAIN, Second.Lock(same));
     }
@@ -85,14 +85,14 @@ public sealed class PartialHolderTests : IDisposable
     [Fact]
     public void A_mount_that_was_cut_off_loses_only_what_another_has_changed()
     {
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         Save(First, _homes[0], "warm6", "a");
         Save(First, _homes[0], "warm7", "a");
         long begun = _drive.ClockNanos;
         Assert.Equal(20, Fill(1, "beside", 10));
         Assert.InRange(_drive.ClockNanos - begun, 0, 100_000_000);
         Save(Second, _homes[0], "warm7", "b");
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         _drive.Idle(0.5);
         Assert.Equal(("a", "b"), (Load(_mounts[2], _homes[0], "warm6"), Load(First, _homes[0], "warm7")));
         Assert.Equal(1, First.Log.Count("warm7: an acknowledged"));
@@ -103,12 +103,12 @@ public sealed class PartialHolderTests : IDisposable
     public void A_late_removal_that_meets_an_unexpected_file_leaves_no_orphan()
     {
         FileHandle replaced = First.Find("warm6", _homes[0]).Value.Handle;
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         Assert.Equal(Errno.Ok, _drive.Wait(
             First.Files.RenameAsync(s_root, _homes[0], "warm7"u8, _homes[0], "warm6"u8, RenameFlags.None)));
         Assert.Equal(Errno.Ok, _drive.Wait(First.Files.UnlinkAsync(s_root, _homes[0], "warm6"u8)));
         Save(Second, _homes[0], "warm7", "b");
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         _drive.Idle(0.5);
         Assert.Equal(replaced, Second.Find("warm6", _homes[0]).Value.Handle);
         Assert.Equal(2, First.Log.Count("an acknowledged"));
@@ -119,7 +119,7 @@ public sealed class PartialHolderTests : IDisposable
     {
         FileHandle tree = First.Mkdir("tree");
         Assert.Equal(Errno.Ok, _drive.Wait(First.Files.SetQuotaAsync(s_root, tree, QuotaKind.Directory, 0, 0, 41)));
-        _drive.FinishBackgroundWork();
+        _drive.DoChores();
         _drive.Idle(2.5);
         FileHandle[] directories = [.. _mounts[..2].Select((mount, i) =>
             _drive.Wait(mount.Files.MkdirAsync(s_root, tree, Bytes($"{i}"), 0x1ed)).Value.Handle)];
@@ -131,7 +131,7 @@ public sealed class PartialHolderTests : IDisposable
     }
 
     [Fact]
-    public void After_a_power_failure_a_holder_reports_its_loss_and_holds_again()
+    public void A_holder_reports_its_loss_after_a_power_failure_and_holds_again()
     {
         OpenFile file = First.Create("lost", _homes[0]);
         First.Write(file, 0, "a");
@@ -158,7 +158,7 @@ public sealed class PartialHolderTests : IDisposable
         Save(First, _homes[0], "warm7", "b");
         Assert.Equal(2, Fill(1, "queued", 1));
         Assert.Equal(Errno.Ok, Second.Fsync(file));
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         _drive.LosePower();
         Assert.Equal("b", Load(_mounts[2], _homes[0], "warm7"));
     }
@@ -168,9 +168,9 @@ public sealed class PartialHolderTests : IDisposable
     {
         _drive.Idle(0.6);
         Assert.Equal("x", Load(Second, _homes[0], "warm6"));
-        int operations = _drive.OperationsOf(0);
+        int operations = _drive[0].Log.Count;
         Assert.Equal(("x", "x"), (Load(Second, _homes[0], "warm7"), Load(Second, _homes[0], "warm5")));
-        Assert.Equal((operations, false), (_drive.OperationsOf(0), First.Mutator.HasDelegation));
+        Assert.Equal((operations, false), (_drive[0].Log.Count, First.Mutator.HasDelegation));
     }
 
     /// <summary>On a slow uplink they could outlast the recall, and the delegation would be revoked.</summary>
@@ -178,7 +178,7 @@ public sealed class PartialHolderTests : IDisposable
     public void A_return_overtakes_writes_that_wait_for_a_slot()
     {
         Assert.Equal("x", Load(Second, _homes[0], "warm7"));
-        Assert.Contains(FileOp.Return, _drive.UrgentOf(0));
+        Assert.Contains(FileOp.Return, _drive[0].Urgent);
     }
 
     [Fact]
@@ -189,10 +189,13 @@ public sealed class PartialHolderTests : IDisposable
         int operations = 0;
         for (int i = 0; i < 20; i++)
         {
-            operations = i == 10 ? _drive.OperationsOf(0) : operations;
+            if (i == 10)
+            {
+                operations = _drive[0].Log.Count;
+            }
             Assert.Equal((Errno.Ok, Errno.Ok), (First.Lock(file, LockKind.Shared), First.Lock(file, LockKind.None)));
         }
-        Assert.Equal(operations, _drive.OperationsOf(0));
+        Assert.Equal(operations, _drive[0].Log.Count);
     }
 
     [Fact]
@@ -212,7 +215,7 @@ public sealed class PartialHolderTests : IDisposable
     [Fact]
     public void A_call_that_waits_for_a_dead_holder_does_not_slow_its_mount_s_other_programs()
     {
-        _drive.CutOff(1);
+        _drive[1].IsCutOff = true;
         ValueTask<Outcome<FileAttributes>> waiting = First.Files.MkdirAsync(s_root, _homes[1], Bytes("new"), 0x1ed);
         Assert.Equal((20, false), (Fill(0, "beside", 10), waiting.IsCompleted));
         Assert.Equal(Errno.Ok, _drive.Wait(waiting).Error);
@@ -224,12 +227,12 @@ public sealed class PartialHolderTests : IDisposable
     {
         OpenFile file = First.Create("removed", _homes[0]);
         Assert.Equal(Errno.ENOENT, Second.Find("missing", _homes[0]).Error);
-        _drive.CutOff(0);
+        _drive[0].IsCutOff = true;
         ValueTask<Errno> removing = First.Files.UnlinkAsync(s_root, _homes[0], Bytes("removed"));
         long predicted = First.Mutator.Predicted;
         First.Write(file, 0, "a");
         Assert.Equal((true, predicted), (First.Files.IsDelegated(file.Handle), First.Mutator.Predicted));
-        _drive.Reconnect(0);
+        _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, "a"), (_drive.Wait(removing), First.Read(file)));
         _holders.AssertNoLoss();
     }
@@ -242,11 +245,14 @@ public sealed class PartialHolderTests : IDisposable
         for (ulong at = 0; ; at += step)
         {
             // Its changes stay queued until a recall, as on a slow uplink.
-            _drive.CutOff(0);
-            _ = First.Mutator.HasDelegation && First.Files.IsDelegated(_homes[0]) ? Fill(0, $"{at}-", 1) : 0;
+            _drive[0].IsCutOff = true;
+            if (First.Mutator.HasDelegation && First.Files.IsDelegated(_homes[0]))
+            {
+                Fill(0, $"{at}-", 1);
+            }
             ValueTask<Errno> filling = Second.Files.AllocateAsync(large, at, step, AllocateChange.Extend, call: null);
             _drive.Idle(0.1);
-            _drive.Reconnect(0);
+            _drive[0].Reconnect();
             if (_drive.Wait(filling) is not Errno.Ok and var failure)
             {
                 Assert.Equal(Errno.ENOSPC, failure);

@@ -1,7 +1,7 @@
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.VolatileMount;
+using static BfsTests.Fuse.TimedMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
@@ -11,8 +11,8 @@ internal sealed class PartialHolders : IDisposable
 {
     public PartialHolders(int? version = null)
     {
-        Drive = new VolatileDrive(isShared: true) { Version = version ?? ProtocolVersion.Latest };
-        Mounts = [.. Enumerable.Range(0, 3).Select(_ => new VolatileMount(Drive, delegates: true))];
+        Drive = new TestDrive { CanLosePower = true, Version = version ?? ProtocolVersion.Latest };
+        Mounts = [.. Enumerable.Range(0, 3).Select(_ => new TimedMount(Drive, delegates: true))];
         Homes = [.. Mounts.Select((mount, i) => mount.Mkdir($"home{i}"))];
         for (int i = 0; i < Mounts.Length; i++)
         {
@@ -21,13 +21,13 @@ internal sealed class PartialHolders : IDisposable
         Drive.Idle(0.1);
     }
 
-    public VolatileDrive Drive { get; }
+    public TestDrive Drive { get; }
 
-    public VolatileMount[] Mounts { get; }
+    public TimedMount[] Mounts { get; }
 
     public FileHandle[] Homes { get; }
 
-    public static string? Load(VolatileMount mount, FileHandle directory, string name)
+    public static string? Load(TimedMount mount, FileHandle directory, string name)
     {
         if (mount.Find(name, directory) is not { Failed: false } found)
         {
@@ -52,7 +52,7 @@ internal sealed class PartialHolders : IDisposable
         return Mounts[mount].Mutator.Predicted - before;
     }
 
-    public void Save(VolatileMount mount, FileHandle directory, string name, string text)
+    public void Save(TimedMount mount, FileHandle directory, string name, string text)
     {
         Outcome<FileAttributes> found = mount.Find(name, directory);
         OpenFile file = found.Failed ? mount.Create(name, directory) : mount.Open(found.Value.Handle);

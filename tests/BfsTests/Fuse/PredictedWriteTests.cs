@@ -11,19 +11,17 @@ public sealed class PredictedWriteTests : IDisposable
 {
     private const int BlockBytes = FileRules.BlockBytes;
 
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
 
-    private readonly LeasingService _service = new() { StepNanos = 1000 };
+    private readonly TestDrive _drive = TestDrive.Started();
     private readonly Mutator _mutator;
     private readonly FileOperations _files;
     private int _made;
 
     public PredictedWriteTests()
     {
-        var timers = new ManualTimers(() => _service.TimeNanos);
-        long Now() => _service.TimeNanos / 1000;
-        MountStackOptions options = new(1_000_000, Strict: false, s_root) { Lease = _service, UsesDelegation = true };
-        MountStack stack = new(_service, options, Now, timers.After, new TestLog().Add);
+        MountStackOptions options = new(1_000_000, Strict: false, s_root) { Lease = _drive.Own, UsesDelegation = true };
+        MountStack stack = new(_drive.Own, options, _drive.NowMicros, _drive.Timers.After, new TestLog().Add);
         (_mutator, _files) = (stack.Mutator, stack.Files);
         for (int i = 0; i < 10; i++)
         {
@@ -32,14 +30,14 @@ public sealed class PredictedWriteTests : IDisposable
         Assert.True(_mutator.HasDelegation);
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     [Theory]
     [InlineData(4)]
     [InlineData(5)]
     public void Holes_are_left_and_filled_without_waiting(int version)
     {
-        _service.Version = version;
+        _drive.Version = version;
         var random = new Random(version);
         for (int round = 0; round < 40; round++)
         {
@@ -48,7 +46,7 @@ public sealed class PredictedWriteTests : IDisposable
             for (int i = 0; i < 30; i++)
             {
                 int offset = random.Next(mostBytes), bytes = 1 + random.Next(Math.Min(20_000, mostBytes - offset));
-                _service.Holds = true;
+                _drive.Own.IsCutOff = true;
                 Write(file, offset, new byte[bytes]);
                 Assert.Equal(Errno.Ok, AtOnce(_files.FlushAsync(file)));
                 Settle(file);
@@ -60,7 +58,7 @@ public sealed class PredictedWriteTests : IDisposable
     public void Bytes_that_take_a_block_each_wait_for_the_replicas()
     {
         OpenFile file = Create();
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         for (int i = 1; i <= 20; i++)
         {
             Write(file, i * BlockBytes, [1]);
@@ -82,7 +80,7 @@ public sealed class PredictedWriteTests : IDisposable
         Settle(file);
         file = AtOnce(_files.OpenAsync(s_root, file.Handle, OpenMode.ReadWrite)).Value;
         Write(file, 100_000, [++expected[100_000]]);
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         Assert.Equal(expected, read[..AtOnce(_files.ReadAsync(file, 0, read, call: null)).Value]);
     }
 
@@ -101,8 +99,8 @@ public sealed class PredictedWriteTests : IDisposable
     /// <summary>Flushes all mutations, and checks that their results are the predicted ones.</summary>
     private void Settle(OpenFile file)
     {
-        _service.Holds = false;
-        _service.CompleteInAnyOrder(new SimRandom(1));
+        _drive.Own.IsCutOff = false;
+        _drive.Own.CompleteInAnyOrder(new SimRandom(1));
         Assert.Equal((Errno.Ok, 0), (AtOnce(_files.FsyncAsync(file)), _mutator.Mispredicted));
     }
 }

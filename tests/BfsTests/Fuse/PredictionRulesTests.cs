@@ -20,10 +20,9 @@ public sealed class PredictionRulesTests : IDisposable
     private static readonly ulong[] s_sizes = [0, 1, 100, 415, 416, 417, 1000, 4095, 4096, 4097, 12 * 4096,
         (12 * 4096) + 1, 14 * 4096, 60_000, 256 * 1024, 1_000_000];
 
-    private readonly LeasingService _service = new() { StepNanos = 50_000 };
-    private readonly ManualTimers _timers;
+    private readonly TestDrive _drive = TestDrive.Started(stepNanos: 50_000);
     private readonly List<LostMutation?> _lost = [];
-    private readonly DriveInBytes _invoker;
+    private readonly EncodedMount _mount;
     private readonly List<FileHandle> _directories = [FileHandle.Root];
     private readonly List<FileHandle> _files = [FileHandle.Root];
 
@@ -32,21 +31,13 @@ public sealed class PredictionRulesTests : IDisposable
 
     public PredictionRulesTests()
     {
-        LeasingService.RunContinuationsHere();
-        _timers = new ManualTimers(() => _service.TimeNanos);
-        _service.Pass(TimeSpan.FromHours(1));
-        _service.Execute(TestVolume.Operation(FileOp.SetAttr, (ref WireWriter w) =>
-        {
-            w.Handle(FileHandle.Root);
-            w.U32((uint)SetAttrMask.Mode);
-            w.U32(0x1ff);
-            w.Reserve(32).Clear();
-        }), own: true);
-        _invoker = new DriveInBytes(_service, timers: _timers);
-        EventPump.Drain(_invoker.Stack.Mutator.Mispredictions, _lost.Add);
+        _drive.Skip(TimeSpan.FromHours(1));
+        _drive.Own.Execute(Ops.SetAttr(FileHandle.Root, SetAttrMask.Mode, 0x1ff));
+        _mount = new EncodedMount(_drive, delegates: true);
+        EventPump.Drain(_mount.Stack.Mutator.Mispredictions, _lost.Add);
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     private sealed record Pending(byte[] Operation, byte[] Body, Task<InvokeResult> Result,
         Dictionary<FileHandle, long> ToldBefore);
@@ -79,36 +70,35 @@ public sealed class PredictionRulesTests : IDisposable
         int minPredicted,
         bool hasLimits = false, int? version = null)
     {
-        _service.Version = version ?? _service.Version;
-        LeasingService.RunContinuationsHere();
+        _drive.Version = version ?? _drive.Version;
         var random = new SimRandom(seed);
         // Seed 238 once failed, and keeps its length.
         int operations = TestSize.Of(seed == 238 ? 20_000 : 8_000, longRun: 20_000);
         for (int i = 0; i < operations; i += together)
         {
-            _service.Holds = true;
+            _drive.Own.IsCutOff = true;
             Pending[] pending = [.. Enumerable.Range(0, 1 + random.Below(together))
                 .Select(_ => Begin(Next(random), random))];
             for (int turns = 0; Array.Exists(pending, p => !p.Result.IsCompleted); turns++)
             {
                 Assert.InRange(turns, 0, 1000);
-                _service.CompleteInAnyOrder(random);
+                _drive.Own.CompleteInAnyOrder(random);
                 Pass(random.Below(8));
             }
             Array.ForEach(pending, Learn);
-            _service.Holds = false;
+            _drive.Own.IsCutOff = false;
             if (hasLimits && random.PerMille(3))
             {
                 SetLimit(random);
             }
             if (random.PerMille(30))
             {
-                _service.CompleteInAnyOrder(random);
+                _drive.Own.CompleteInAnyOrder(random);
                 CompareAll();
             }
         }
-        Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
-        Assert.InRange(_invoker.Predicted, minPredicted * operations / 20_000, 2 * operations);
+        Assert.Equal((0, 0), (_mount.Mispredicted, _lost.Count));
+        Assert.InRange(_mount.Predicted, minPredicted * operations / 20_000, 2 * operations);
     }
 
     private void SetLimit(SimRandom random)
@@ -121,35 +111,30 @@ public sealed class PredictionRulesTests : IDisposable
             w.U64(random.Choose(0ul, 100_000ul, 1_000_000ul, 100_000_000ul));
             w.U64(random.Choose(0ul, 5ul, 20ul, 1000ul));
         });
-        Task<InvokeResult> set = _invoker.InvokeAsync(limit, readOnly: false, new byte[Limits.MaxResultBytes]).AsTask();
+        Task<InvokeResult> set = _mount.InvokeAsync(limit, new byte[Limits.MaxResultBytes]).AsTask();
         for (int turns = 0; !set.IsCompleted; turns++)
         {
             Assert.InRange(turns, 0, 1000);
-            _service.CompleteInAnyOrder(random);
+            _drive.Own.CompleteInAnyOrder(random);
             Pass(1);
         }
-        _service.DoChores();
+        _drive.DoChores();
     }
 
-    private void Pass(int millis)
-    {
-        _service.Pass(TimeSpan.FromMilliseconds(millis));
-        _timers.Run();
-    }
+    private void Pass(int millis) => _drive.Pass(TimeSpan.FromMilliseconds(millis));
 
     private Pending Begin(byte[] operation, SimRandom random)
     {
         byte[] body = new byte[Limits.MaxResultBytes];
-        Pending pending = new(operation, body, _invoker.InvokeAsync(operation, _service.IsReadOnly(operation), body)
-            .AsTask(), new(_told));
+        Pending pending = new(operation, body, _mount.InvokeAsync(operation, body).AsTask(), new(_told));
         if (pending.Result.IsCompleted)
         {
             // Programs know it from now on.
             Learn(pending);
         }
-        else if (random.PerMille(300) && _service.Outstanding > 0)
+        else if (random.PerMille(300) && _drive.Own.Outstanding > 0)
         {
-            _service.Advance(random);
+            _drive.Own.Advance(random);
         }
         return pending;
     }
@@ -158,33 +143,22 @@ public sealed class PredictionRulesTests : IDisposable
     private void CompareAll()
     {
         Pass(10);
-        _service.DoChores();
+        _drive.DoChores();
         foreach (FileHandle handle in _files.Concat(_directories))
         {
-            Compare(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(handle)));
-            Compare(TestVolume.Operation(FileOp.Open, (ref WireWriter w) =>
-            {
-                w.Handle(handle);
-                w.U32(FileLimits.MaxTransferBytes);
-            }));
+            Compare(Ops.GetAttr(handle));
+            Compare(Ops.Open(handle));
         }
         foreach (FileHandle handle in _directories)
         {
-            Compare(TestVolume.Operation(FileOp.Readdir, (ref WireWriter w) =>
-            {
-                w.Handle(handle);
-                w.U64(0);
-                w.U32(FileLimits.MaxTransferBytes);
-            }));
+            Compare(Ops.Readdir(handle));
         }
     }
 
     private void Compare(byte[] operation)
     {
-        byte[] body = new byte[Limits.MaxResultBytes];
-        InvokeResult result = _invoker.InvokeAsync(operation, readOnly: true, body).Result;
-        byte[] known = [.. BitConverter.GetBytes((int)result.Status), .. body.AsSpan(0, result.BodyBytes)];
-        Assert.Equal(_service.Execute(operation, own: true), known);
+        byte[] known = _mount.Execute(operation);
+        Assert.Equal(_drive.Own.Execute(operation), known);
     }
 
     private void Learn(Pending pending)
@@ -202,7 +176,7 @@ public sealed class PredictionRulesTests : IDisposable
             Assert.True(attributes.CtimeNanos >= pending.ToldBefore.GetValueOrDefault(attributes.Handle));
             Tell(attributes);
         }
-        else if (!_service.IsReadOnly(pending.Operation))
+        else if (!_drive.IsReadOnly(pending.Operation))
         {
             MutationResult changed = MutationResult.Read(op, ref body);
             if (changed.Created.Handle != default)

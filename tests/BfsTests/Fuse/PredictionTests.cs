@@ -17,20 +17,17 @@ public sealed class PredictionTests : IDisposable
         "02000000" + "01000700FFFFFFFF" + "02000700E8030000" + "04000500FFFFFFFF"
             + "10000500FFFFFFFF" + "20000000FFFFFFFF");
 
-    private readonly LeasingService _service = new() { StepNanos = 50_000_000 };
-    private readonly byte[] _body = new byte[Limits.MaxResultBytes];
-    private readonly ManualTimers _timers;
+    private readonly TestDrive _drive = TestDrive.Started(stepNanos: 50_000_000);
     private readonly List<LostMutation?> _lost = [];
-    private readonly DriveInBytes _invoker;
+    private readonly EncodedMount _mount;
 
     public PredictionTests()
     {
-        _timers = new ManualTimers(() => _service.TimeNanos);
-        _invoker = new DriveInBytes(_service, timers: _timers);
-        EventPump.Drain(_invoker.Stack.Mutator.Mispredictions, _lost.Add);
+        _mount = new EncodedMount(_drive, delegates: true);
+        EventPump.Drain(_mount.Stack.Mutator.Mispredictions, _lost.Add);
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     [Theory]
     [InlineData(1)]
@@ -44,7 +41,7 @@ public sealed class PredictionTests : IDisposable
         bool hasRareOperations = false, bool isShared = false)
     {
         // Too little space for partial delegations.
-        _service.SpaceLimit = isShared ? null : 60 << 20;
+        _drive.SpaceLimit = isShared ? null : 60 << 20;
         var random = new SimRandom(seed);
         SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 60_000, ReadsPerMille = 400, Keys = 6 };
         var mine = new FileWorkload(options, random.Fork());
@@ -62,20 +59,20 @@ public sealed class PredictionTests : IDisposable
                 DoRareOperation(random, handles);
             }
             byte[] operation = ClientCacheTests.SameCaller(mine.Next().Operation);
-            bool readOnly = _service.IsReadOnly(operation);
+            bool readOnly = _drive.IsReadOnly(operation);
             bool asksForSpace = (FileOp)BitConverter.ToUInt16(operation) == FileOp.Statfs;
             if (asksForSpace)
             {
                 // It does not wait for changes.
                 RunLater();
             }
-            byte[] result = Invoke(operation, readOnly);
+            byte[] result = _mount.Execute(operation);
             // Beside another mount, free space may be a second old.
             if (readOnly && !(isShared && asksForSpace))
             {
                 // What was changed since the last one is at the replicas now, and nothing else.
                 RunLater();
-                byte[] expected = _service.Execute(operation, own: true);
+                byte[] expected = _drive.Own.Execute(operation);
                 // How many inodes are free may be what it was a second ago.
                 int unsure = asksForSpace && expected.Length > sizeof(int) ? sizeof(ulong) : 0;
                 Assert.Equal(expected.Length, result.Length);
@@ -93,8 +90,8 @@ public sealed class PredictionTests : IDisposable
                 others.Completed(operation, AsAnother(operation));
             }
         }
-        Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
-        Assert.InRange(_invoker.Predicted, isShared ? 100 : 500, 60_000);
+        Assert.Equal((0, 0), (_mount.Mispredicted, _lost.Count));
+        Assert.InRange(_mount.Predicted, isShared ? 100 : 500, 60_000);
     }
 
     /// <summary>Editors and compilers rewrite files that existed before the drive was mounted.</summary>
@@ -103,32 +100,16 @@ public sealed class PredictionTests : IDisposable
     [InlineData(1000)]
     public void A_mount_that_creates_no_files_need_not_wait_either(uint user)
     {
-        FileHandle file = new WireReader(_service.Execute(TestVolume.Operation(FileOp.Create, (ref WireWriter w) =>
-        {
-            w.Handle(FileHandle.Root);
-            w.Name("a"u8);
-            w.U32(0x180);
-            w.U8(0);
-        }), own: false).AsSpan(sizeof(int) + 1)).Handle();
-        _service.Execute(Change(file, SetAttrMask.Uid, uid: user, by: 0), own: false);
+        FileHandle file = _drive.Other.HandleFrom(Ops.Create(FileHandle.Root, "a", 0x180));
+        _drive.Other.Execute(Ops.SetAttr(file, SetAttrMask.Uid, uid: user));
         for (int i = 0; i < 50; i++)
         {
-            Invoke(Change(file, SetAttrMask.Size, user, by: user), readOnly: false);
+            _mount.Execute(Ops.SetAttr(file, SetAttrMask.Size, uid: user).By(user));
             RunLater();
         }
-        Assert.InRange(_invoker.Predicted, 35, 50);
-        Assert.Equal(0, _invoker.Mispredicted);
+        Assert.InRange(_mount.Predicted, 35, 50);
+        Assert.Equal(0, _mount.Mispredicted);
     }
-
-    private static byte[] Change(FileHandle file, SetAttrMask what, uint uid, uint by) =>
-        TestVolume.Operation(FileOp.SetAttr, (ref WireWriter w) =>
-        {
-            w.Handle(file);
-            w.U32((uint)what);
-            w.U32(0);
-            w.U32(uid);
-            w.Reserve(28).Clear();
-        }, by);
 
     /// <summary>.NET asks for it with each file that it opens for writing.</summary>
     [Fact]
@@ -140,9 +121,9 @@ public sealed class PredictionTests : IDisposable
         {
             MakeDirectory(directory, i);
             RunLater();
-            _service.Executing = () => asked++;
-            Invoke(TestVolume.Operation(FileOp.Statfs, (ref WireWriter w) => w.Handle(directory)), readOnly: true);
-            _service.Executing = null;
+            _drive.Own.Executing = () => asked++;
+            _mount.Execute(Ops.On(FileOp.Statfs, directory));
+            _drive.Own.Executing = null;
         }
         Assert.InRange(asked, 2, 20);
     }
@@ -155,35 +136,23 @@ public sealed class PredictionTests : IDisposable
         FileHandle directory = new WireReader(MakeDirectory(FileHandle.Root, 0).AsSpan(sizeof(int))).Handle();
         if (hasQuota)
         {
-            Assert.Equal(new byte[sizeof(int)], Invoke(TestVolume.Operation(FileOp.SetQuota, (ref WireWriter w) =>
-            {
-                w.Handle(directory);
-                w.U8((byte)QuotaKind.Directory);
-                w.U32(0);
-                w.U64(1 << 30);
-                w.U64(0);
-            }), readOnly: false)[..sizeof(int)]);
-            _service.DoChores();
+            byte[] setQuota = Ops.SetQuota(directory, QuotaKind.Directory, 0, bytes: 1 << 30, files: 0);
+            Assert.Equal(Errno.Ok, Ops.StatusOf(_mount.Execute(setQuota)));
+            _drive.DoChores();
             directory = new WireReader(MakeDirectory(directory, 0).AsSpan(sizeof(int))).Handle();
         }
         for (int i = 0; i < 70; i++)
         {
             FileHandle created = new WireReader(MakeDirectory(directory, i).AsSpan(sizeof(int))).Handle();
-            byte[] result = Invoke(TestVolume.Operation(FileOp.Statfs, (ref WireWriter w) => w.Handle(created)),
-                readOnly: true);
+            byte[] result = _mount.Execute(Ops.On(FileOp.Statfs, created));
             Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(result));
             RunLater();
         }
-        Assert.InRange(_invoker.Predicted, 10, 70);
+        Assert.InRange(_mount.Predicted, 10, 70);
     }
 
     private byte[] MakeDirectory(FileHandle parent, int name) =>
-        Invoke(TestVolume.Operation(FileOp.Mkdir, (ref WireWriter w) =>
-        {
-            w.Handle(parent);
-            w.Name([(byte)('0' + name)]);
-            w.U32(0x1c0);
-        }), readOnly: false);
+        _mount.Execute(Ops.Mkdir(parent, $"{(char)('0' + name)}", 0x1c0));
 
     /// <summary>
     /// What changes the rules for operations that come later: who may do what, and what is inherited.
@@ -194,7 +163,7 @@ public sealed class PredictionTests : IDisposable
         FileOp op = random.Choose(FileOp.SetExtended, FileOp.SetExtended, FileOp.Protect, FileOp.Copy,
             FileOp.CreateUnnamed);
         int choice = random.Below(4);
-        byte[] result = Invoke(TestVolume.Operation(op, (ref WireWriter w) =>
+        byte[] result = _mount.Execute(TestVolume.Operation(op, (ref WireWriter w) =>
         {
             w.Handle(file);
             switch (op)
@@ -218,21 +187,15 @@ public sealed class PredictionTests : IDisposable
                     w.U32(0x1a4);
                     break;
             }
-        }), readOnly: false);
+        }));
         if (op == FileOp.CreateUnnamed && result.Length > sizeof(int))
         {
             FileHandle unnamed = new WireReader(result.AsSpan(sizeof(int))).Handle();
             if (choice > 0)
             {
-                Invoke(TestVolume.Operation(FileOp.Link, (ref WireWriter w) =>
-                {
-                    w.Handle(unnamed);
-                    w.Handle(file);
-                    w.Name([(byte)('a' + random.Below(6))]);
-                }), readOnly: false);
+                _mount.Execute(Ops.Link(unnamed, file, $"{(char)('a' + random.Below(6))}"));
             }
-            Invoke(TestVolume.Operation(FileOp.ReleaseOrphan, (ref WireWriter w) => w.Handle(unnamed)),
-                readOnly: false);
+            _mount.Execute(Ops.On(FileOp.ReleaseOrphan, unnamed));
         }
     }
 
@@ -240,21 +203,13 @@ public sealed class PredictionTests : IDisposable
     private byte[] AsAnother(byte[] operation)
     {
         byte[] result;
-        while (BitConverter.ToInt32(result = _service.Execute(operation, own: false)) == (int)Errno.EDELEGATED)
+        while (BitConverter.ToInt32(result = _drive.Other.Execute(operation)) == (int)Errno.EDELEGATED)
         {
-            _service.Execute(new Credentials(0, 0, []).Encode(FileOp.Recall), own: false);
+            _drive.Other.Execute(new Credentials(0, 0, []).Encode(FileOp.Recall));
         }
         return result;
     }
 
     /// <summary>Time passes: what was to be done later is due, and changes go to the replicas.</summary>
-    private void RunLater() => _timers.Run(early: TimeSpan.FromMilliseconds(20));
-
-    private byte[] Invoke(byte[] operation, bool readOnly)
-    {
-        ValueTask<InvokeResult> pending = _invoker.InvokeAsync(operation, readOnly, _body);
-        Assert.True(pending.IsCompleted);
-        InvokeResult result = pending.Result;
-        return [.. BitConverter.GetBytes((int)result.Status), .. _body.AsSpan(0, result.BodyBytes)];
-    }
+    private void RunLater() => _drive.Timers.Run(early: TimeSpan.FromMilliseconds(20));
 }

@@ -2,7 +2,6 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsTests.Snfsd;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
@@ -12,23 +11,23 @@ public sealed class PrefetchTests : IDisposable
 {
     private const int Files = 60;
 
-    private readonly LeasingService _service = new();
-    private readonly DriveInBytes _invoker;
+    private readonly TestDrive _drive = TestDrive.Started(stepNanos: 1);
+    private readonly EncodedMount _mount;
     private readonly List<(FileHandle File, byte Content)> _listed;
     private int _asked;
 
     public PrefetchTests()
     {
-        _invoker = new DriveInBytes(_service);
+        _mount = new EncodedMount(_drive);
         for (byte i = 0; i < Files; i++)
         {
             MakeElsewhere(i);
         }
         _listed = List(FileHandle.Root);
-        _service.Executing = () => _asked++;
+        _drive.Own.Executing = () => _asked++;
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     /// <summary>Its name is its content.</summary>
     private void MakeElsewhere(byte number) => MakeElsewhere(FileHandle.Root, number);
@@ -36,42 +35,25 @@ public sealed class PrefetchTests : IDisposable
     private void MakeElsewhere(FileHandle directory, byte number)
     {
         byte content = (byte)('0' + number);
-        byte[] made = _service.Execute(TestVolume.Operation(FileOp.Create, (ref WireWriter w) =>
-        {
-            w.Handle(directory);
-            w.Name([content]);
-            w.U32(0x1a4);
-            w.U8(0);
-        }), own: false);
+        FileHandle file = _drive.Other.HandleFrom(Ops.Create(directory, $"{(char)content}"));
+        _drive.Other.Succeed(Ops.Write(file, 0, [content]));
         FileHandle file = new WireReader(made.AsSpan(sizeof(int) + 1)).Handle();
-        _service.Execute(TestVolume.Operation(FileOp.Write, (ref WireWriter w) =>
-        {
-            w.Handle(file);
-            w.U64(0);
-            w.U8(0);
-            w.Bytes([content]);
-        }), own: false);
+        _drive.Other.Execute(Ops.Write(file, 0, [content]));
     }
 
     private int Invoke(byte[] operation, byte[] body)
     {
-        ValueTask<InvokeResult> result = _invoker.InvokeAsync(operation, readOnly: true, body);
+        ValueTask<InvokeResult> result = _mount.InvokeAsync(operation, body);
         Assert.True(result.IsCompletedSuccessfully);
         return result.Result.BodyBytes;
     }
-
-    private static byte[] Open(FileHandle file) => TestVolume.Operation(FileOp.Open, (ref WireWriter w) =>
-    {
-        w.Handle(file);
-        w.U32(FileLimits.MaxTransferBytes);
-    });
 
     private void OpenAll(IEnumerable<(FileHandle, byte)> files)
     {
         byte[] body = new byte[Limits.MaxResultBytes];
         foreach ((FileHandle file, byte content) in files)
         {
-            int length = Invoke(Open(file), body);
+            int length = Invoke(Ops.Open(file), body);
             Assert.Equal([content], body[FileAttributes.WireBytes..length]);
         }
     }
@@ -92,28 +74,22 @@ public sealed class PrefetchTests : IDisposable
         ulong first = NameHash.KeyOf([_listed[4].Content]);
         foreach (byte name in Enumerable.Range(128, 128).Select(i => (byte)i).Where(n => NameHash.KeyOf([n]) > first))
         {
-            _service.Execute(TestVolume.Operation(FileOp.Link, (ref WireWriter w) =>
-            {
-                w.Handle(_listed[^1].File);
-                w.Handle(FileHandle.Root);
-                w.Name([name]);
-            }), own: false);
+            _drive.Other.Execute(Ops.Link(_listed[^1].File, FileHandle.Root, $"{(char)name}"));
         }
         List<(FileHandle File, byte)> names = List(FileHandle.Root);
         Assert.True(names.Count > 2 * Files);
-        LeasingService.RunContinuationsHere();
-        (_service.Holds, _asked) = (true, 0);
+        (_drive.Own.IsCutOff, _asked) = (true, 0);
         foreach ((FileHandle file, _) in names)
         {
-            Task opened = _invoker.InvokeAsync(Open(file), readOnly: true, new byte[Limits.MaxResultBytes]).AsTask();
-            _service.CompleteInAnyOrder(new BfsSim.SimRandom(1));
+            Task opened = _mount.InvokeAsync(Ops.Open(file), new byte[Limits.MaxResultBytes]).AsTask();
+            _drive.Own.CompleteInAnyOrder(new BfsSim.SimRandom(1));
             Assert.True(opened.IsCompletedSuccessfully);
         }
         Assert.Equal(Files, _asked);
     }
 
     [Fact]
-    public void In_another_order_nothing_is_asked_for_in_vain()
+    public void Opens_in_another_order_prefetch_nothing()
     {
         _listed.Reverse();
         OpenAll(_listed[..10]);
@@ -124,23 +100,16 @@ public sealed class PrefetchTests : IDisposable
     public void An_open_waits_for_a_prefetch_in_flight_and_sees_what_was_changed_meanwhile()
     {
         OpenAll(_listed[..1]);
-        LeasingService.RunContinuationsHere();
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         byte[][] bodies = [new byte[Limits.MaxResultBytes], new byte[Limits.MaxResultBytes]];
         Task<InvokeResult>[] openings = [.. bodies.Select((body, i) =>
-            _invoker.InvokeAsync(Open(_listed[1 + i].File), readOnly: true, body).AsTask())];
+            _mount.InvokeAsync(Ops.Open(_listed[1 + i].File), body).AsTask())];
         // The second, and those after it; nothing twice.
-        Assert.InRange(_service.Outstanding, 8, 20);
-        _service.Execute(TestVolume.Operation(FileOp.Write, (ref WireWriter w) =>
+        Assert.InRange(_drive.Own.Outstanding, 8, 20);
+        _drive.Other.Execute(Ops.Write(_listed[2].File, 0, [.. "new"u8]));
+        while (_drive.Own.Outstanding > 0)
         {
-            w.Handle(_listed[2].File);
-            w.U64(0);
-            w.U8(0);
-            w.Bytes("new"u8);
-        }), own: false);
-        while (_service.Outstanding > 0)
-        {
-            _service.CompleteLast();
+            _drive.Own.CompleteLast();
         }
         Assert.Equal("new"u8, bodies[1].AsSpan(FileAttributes.WireBytes, 3));
         Assert.All(openings, o => Assert.True(o.IsCompletedSuccessfully));
@@ -156,12 +125,7 @@ public sealed class PrefetchTests : IDisposable
     private FileHandle[] MakeDirectories(FileHandle parent, int count)
     {
         FileHandle[] directories = [.. Enumerable.Range(0, count).Select(i =>
-            new WireReader(_service.Execute(TestVolume.Operation(FileOp.Mkdir, (ref WireWriter w) =>
-            {
-                w.Handle(parent);
-                w.Name(TestVolume.Bytes($"directory {i}"));
-                w.U32(0x1ed);
-            }), own: false).AsSpan(sizeof(int))).Handle())];
+            _drive.Other.HandleFrom(Ops.Mkdir(parent, $"directory {i}")))];
         foreach (FileHandle directory in directories)
         {
             for (byte i = 0; i < 5; i++)
@@ -175,12 +139,7 @@ public sealed class PrefetchTests : IDisposable
     private List<(FileHandle File, byte Content)> List(FileHandle directory)
     {
         byte[] body = new byte[Limits.MaxResultBytes];
-        int length = Invoke(TestVolume.Operation(FileOp.Readdir, (ref WireWriter w) =>
-        {
-            w.Handle(directory);
-            w.U64(0);
-            w.U32(FileLimits.MaxTransferBytes);
-        }), body);
+        int length = Invoke(Ops.Readdir(directory), body);
         List<(FileHandle, byte)> files = [];
         for (WireReader listing = new(body.AsSpan(0, length)); listing.Remaining > 0;)
         {
@@ -204,7 +163,10 @@ public sealed class PrefetchTests : IDisposable
         {
             int before = _asked;
             List(directory);
-            waited += _asked - before == 1 ? 1 : 0;
+            if (_asked - before == 1)
+            {
+                waited++;
+            }
         }
         // Each is asked for once, and the root was listed again.
         Assert.Equal(directories.Length + 1, _asked);
@@ -218,7 +180,7 @@ public sealed class PrefetchTests : IDisposable
         {
             MakeDirectories(directory, 3);
         }
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         Assert.InRange(WaitsOfWalk(FileHandle.Root), 1, 8);
         Assert.Equal(1 + 40 + (40 * 3), _asked);
     }
@@ -226,11 +188,11 @@ public sealed class PrefetchTests : IDisposable
     private int WaitsOfWalk(FileHandle directory)
     {
         (Credentials root, DirectoryPage page) = (new Credentials(0, 0, []), new DirectoryPage());
-        bool isKnown = _invoker.Stack.DirectoryReader.TryList(root, directory, 0, FileLimits.MaxTransferBytes, page);
+        bool isKnown = _mount.Stack.DirectoryReader.TryList(root, directory, 0, FileLimits.MaxTransferBytes, page);
         Task listed = isKnown ? Task.CompletedTask
-            : _invoker.Stack.DirectoryReader.ListAsync(root, directory, 0, FileLimits.MaxTransferBytes, page, null)
+            : _mount.Stack.DirectoryReader.ListAsync(root, directory, 0, FileLimits.MaxTransferBytes, page, null)
                 .AsTask();
-        _service.CompleteInAnyOrder(new BfsSim.SimRandom(1));
+        _drive.Own.CompleteInAnyOrder(new BfsSim.SimRandom(1));
         Assert.True(listed.IsCompletedSuccessfully);
         return (isKnown ? 0 : 1) + page.Entries.ToArray().Where(entry => entry.Name.AsSpan().StartsWith("directory"u8))
             .Sum(entry => WaitsOfWalk(entry.Attributes.Handle));

@@ -61,7 +61,7 @@ public sealed class ProgramLocksTests
     }
 
     [Fact]
-    public void Of_several_locks_in_the_way_the_first_in_the_file_is_told()
+    public void The_first_conflicting_lock_in_the_file_is_reported()
     {
         var later = new FileLock(LockKind.Exclusive, OfWhole: false, Owner: 1, 10, 19);
         FileLock earlier = later with { Kind = LockKind.Shared, First = 1, Last = 4 };

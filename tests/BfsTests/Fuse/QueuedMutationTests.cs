@@ -6,7 +6,6 @@ using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;
-using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;
 
@@ -16,10 +15,9 @@ namespace BfsTests.Fuse;
 /// </summary>
 public sealed class QueuedMutationTests : IDisposable
 {
-    private readonly LeasingService _service;
-    private readonly ManualTimers _timers;
+    private readonly TestDrive _drive;
     private readonly List<LostMutation?> _lost = [];
-    private DriveInBytes _invoker;
+    private EncodedMount _mount;
 
     public QueuedMutationTests()
         : this(rootSquash: false)
@@ -28,55 +26,29 @@ public sealed class QueuedMutationTests : IDisposable
 
     private QueuedMutationTests(bool rootSquash)
     {
-        _service = new LeasingService(rootSquash) { StepNanos = 1000 };
-        _timers = new ManualTimers(() => _service.TimeNanos);
-        _service.Pass(TimeSpan.FromHours(1));
-        _invoker = NewInvoker(1000);
+        _drive = TestDrive.Started(rootSquash: rootSquash);
+        _drive.Skip(TimeSpan.FromHours(1));
+        _mount = NewMount(1000);
     }
 
-    private DriveInBytes NewInvoker(int maxInodes)
+    private EncodedMount NewMount(int maxInodes)
     {
-        DriveInBytes invoker = new(_service, maxInodes, _timers);
-        EventPump.Drain(invoker.Stack.Mutator.Mispredictions, _lost.Add);
-        return invoker;
+        EncodedMount mount = new(_drive, maxInodes, delegates: true);
+        EventPump.Drain(mount.Stack.Mutator.Mispredictions, _lost.Add);
+        return mount;
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
-    private static byte[] Create(string name) => Create(name, FileHandle.Root);
+    private static byte[] Create(string name) => Ops.Create(FileHandle.Root, name);
 
-    private static byte[] Create(string name, FileHandle parent) =>
-        TestVolume.Operation(FileOp.Create, (ref WireWriter w) =>
-    {
-        w.Handle(parent);
-        w.Name(TestVolume.Bytes(name));
-        w.U32(0x1a4);
-        w.U8(0);
-    });
+    private static byte[] Unlink(string name) => Ops.Unlink(FileHandle.Root, name);
 
-    private static byte[] Unlink(string name) => TestVolume.Operation(FileOp.Unlink, (ref WireWriter w) =>
-    {
-        w.Handle(FileHandle.Root);
-        w.Name(TestVolume.Bytes(name));
-        w.U16(0);
-    });
+    private static byte[] Write(FileHandle file) => Ops.Write(file, 0, [1, 0, 0, 0]);
 
-    private static byte[] Write(FileHandle file) => TestVolume.Operation(FileOp.Write, (ref WireWriter w) =>
-    {
-        w.Handle(file);
-        w.U64(0);
-        w.U8(0);
-        w.U32(1);
-    });
+    private static byte[] Lookup(string name, uint uid) => Ops.Lookup(FileHandle.Root, name).By(uid);
 
-    private static byte[] Lookup(string name, uint uid) => TestVolume.Operation(FileOp.Lookup, (ref WireWriter w) =>
-    {
-        w.Handle(FileHandle.Root);
-        w.Name(TestVolume.Bytes(name));
-    }, uid);
-
-    private Task<InvokeResult> Begin(byte[] operation, byte[] body) =>
-        _invoker.InvokeAsync(operation, _service.IsReadOnly(operation), body).AsTask();
+    private Task<InvokeResult> Begin(byte[] operation, byte[] body) => _mount.InvokeAsync(operation, body).AsTask();
 
     private WireReader Invoke(byte[] operation)
     {
@@ -97,21 +69,19 @@ public sealed class QueuedMutationTests : IDisposable
     /// <summary>From now on changes are answered before the replicas know of them.</summary>
     private void GetDelegation()
     {
-        LeasingService.RunContinuationsHere();
         for (int i = 0; i < 5; i++)
         {
             Make($"first{i}");
         }
-        Assert.NotEqual(0, _invoker.Predicted);
+        Assert.NotEqual(0, _mount.Predicted);
     }
 
     private void CompleteAll()
     {
         for (int i = 0; i < 10; i++)
         {
-            _service.CompleteInAnyOrder(new SimRandom(1));
-            _service.Pass(TimeSpan.FromMilliseconds(1));
-            _timers.Run();
+            _drive.Own.CompleteInAnyOrder(new SimRandom(1));
+            _drive.Pass(TimeSpan.FromMilliseconds(1));
         }
     }
 
@@ -120,24 +90,23 @@ public sealed class QueuedMutationTests : IDisposable
     {
         GetDelegation();
         FileHandle file = Make("a");
-        FileOperations files = _invoker.Stack.Files;
+        FileOperations files = _mount.Stack.Files;
         OpenFile open = (await files.OpenAsync(new Caller(0, 0), file, OpenMode.Write)).Value;
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         Invoke(Write(file));
         Assert.Equal(Errno.Ok, await files.WriteAsync(open, 4, "buffered"u8, keepSetId: false));
 
-        Task<RawReply> taking = _invoker.Stack.Snapshots.InvokeAsync(
-            TestVolume.Operation(FileOp.CreateSnapshot, (ref WireWriter w) => w.Name("s"u8)), new CallToken());
+        Task<RawReply> taking = _mount.Stack.Snapshots.InvokeAsync(
+            Ops.Of(FileOp.CreateSnapshot, Ops.Name("s")), new CallToken());
         while (!taking.IsCompleted)
         {
-            _service.CompleteLast();
+            _drive.Own.CompleteLast();
         }
 
         FileHandle kept = SnapshotWire.HandleOf((await taking).Reader.U32(), file.Inode);
-        byte[] result =
-            _service.Execute(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(kept)), own: true);
+        byte[] result = _drive.Own.Execute(Ops.GetAttr(kept));
         Assert.Equal(12UL, new WireReader(result.AsSpan(sizeof(int))).Attributes().SizeBytes);
-        Assert.True(_invoker.Stack.Mutator.HoldsDrive);
+        Assert.True(_mount.Stack.Mutator.HoldsDrive);
     }
 
     /// <summary>
@@ -149,17 +118,16 @@ public sealed class QueuedMutationTests : IDisposable
     {
         GetDelegation();
         FileHandle first = Make("a"), second = Make("b");
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         Invoke(Write(first));
         Task<InvokeResult> question = Begin(Lookup("b", uid: 1000), new byte[200]);
         long told = Invoke(Write(second)).Attributes().CtimeNanos;
-        _service.CompleteLast();
+        _drive.Own.CompleteLast();
         Assert.False(question.IsCompleted);
-        _service.CompleteLast();
+        _drive.Own.CompleteLast();
         Assert.True(question.IsCompleted);
-        _service.Holds = false;
-        Assert.Equal(told, Invoke(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(second)))
-            .Attributes().CtimeNanos);
+        _drive.Own.IsCutOff = false;
+        Assert.Equal(told, Invoke(Ops.GetAttr(second)).Attributes().CtimeNanos);
     }
 
     /// <summary>Unleased results invalidate the cache; a file's change time then confirms its cached data.</summary>
@@ -169,19 +137,14 @@ public sealed class QueuedMutationTests : IDisposable
         GetDelegation();
         FileHandle file = Make("a");
         Invoke(Write(file));
-        _service.MayBeKept = false;
+        _drive.Own.AreResultsLeased = false;
         CompleteAll();
-        _service.Break();
-        _service.MayBeKept = true;
-        Invoke(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file)));
-        long answered = _invoker.Hits;
-        WireReader content = Invoke(TestVolume.Operation(FileOp.Read, (ref WireWriter w) =>
-        {
-            w.Handle(file);
-            w.U64(0);
-            w.U32(100);
-        }));
-        Assert.Equal((1u, answered + 1), (content.U32(), _invoker.Hits));
+        _drive.Own.BreakLease();
+        _drive.Own.AreResultsLeased = true;
+        Invoke(Ops.GetAttr(file));
+        long answered = _mount.Hits;
+        WireReader content = Invoke(Ops.Read(file, 0, 100));
+        Assert.Equal((1u, answered + 1), (content.U32(), _mount.Hits));
     }
 
     /// <summary>
@@ -193,7 +156,7 @@ public sealed class QueuedMutationTests : IDisposable
         for (int maxInodes = 10; maxInodes < 20; maxInodes++)
         {
             using var mount = new QueuedMutationTests();
-            mount._invoker = mount.NewInvoker(maxInodes);
+            mount._mount = mount.NewMount(maxInodes);
             mount.LoseAFile();
         }
     }
@@ -201,17 +164,9 @@ public sealed class QueuedMutationTests : IDisposable
     private void LoseAFile()
     {
         // In a directory of their own, so that they are not listed before.
-        byte[] directory = TestVolume.Operation(FileOp.Mkdir, (ref WireWriter w) =>
-        {
-            w.Handle(FileHandle.Root);
-            w.Name("d"u8);
-            w.U32(0x1ed);
-        });
-        FileHandle parent = new WireReader(_service.Execute(directory, own: false).AsSpan(sizeof(int)))
-            .Attributes().Handle;
-        FileHandle[] others = [.. Enumerable.Range(0, 12).Select(i =>
-            new WireReader(_service.Execute(Create($"other{i}", parent), own: false).AsSpan(sizeof(int) + 1))
-                .Attributes().Handle)];
+        FileHandle parent = _drive.Other.HandleFrom(Ops.Mkdir(FileHandle.Root, "d"));
+        FileHandle[] others =
+            [.. Enumerable.Range(0, 12).Select(i => _drive.Other.HandleFrom(Ops.Create(parent, $"other{i}")))];
         GetDelegation();
         for (int i = 0; i < 3; i++)
         {
@@ -219,30 +174,25 @@ public sealed class QueuedMutationTests : IDisposable
         }
         Begin(Lookup("a", 0), new byte[200]);
         CompleteAll();
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         byte[] body = new byte[200];
         Begin(Create("a"), body);
         FileHandle made = new WireReader(body.AsSpan(1)).Attributes().Handle;
-        _service.Pass(TimeSpan.FromMilliseconds(6));
-        _timers.Run();
-        _service.Holds = false;
+        _drive.Pass(TimeSpan.FromMilliseconds(6));
+        _drive.Own.IsCutOff = false;
         foreach (FileHandle other in others)
         {
             Begin(GetAttr(other), new byte[200]);
         }
         // A name that the cache lacks, though no other mount created it: no lease breaks, and yet all is invalidated.
-        _service.Executing = () =>
+        _drive.Own.Executing = () =>
         {
-            _service.Executing = null;
-            _service.Execute(Create("a"), own: true);
+            _drive.Own.Executing = null;
+            _drive.Own.Execute(Create("a"));
         };
         CompleteAll();
         Assert.Equal(("/a", Errno.EIO), (_lost.Single()!.Value.Path, _lost[0]!.Value.Status));
-        byte[] question = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(made));
-        byte[] expected = _service.Execute(question, own: true);
-        InvokeResult result = Begin(question, body).Result;
-        byte[] known = [.. BitConverter.GetBytes((int)result.Status), .. body.AsSpan(0, result.BodyBytes)];
-        Assert.Equal(expected, known);
+        Assert.Equal(_drive.Own.Execute(Ops.GetAttr(made)), _mount.Execute(Ops.GetAttr(made)));
     }
 
     /// <summary>
@@ -256,21 +206,20 @@ public sealed class QueuedMutationTests : IDisposable
         FileHandle old = Make("a");
         Begin(Lookup("b", 0), new byte[200]);
         CompleteAll();
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         FileHandle made = Make("b");
         byte[] body = new byte[200];
         Task<InvokeResult> first = Begin(GetAttr(old), body), second = Begin(GetAttr(made), body);
         Invoke(Write(old));
         Task<InvokeResult> third = Begin(GetAttr(old), body);
-        _service.CompleteLast();
+        _drive.Own.CompleteLast();
         Assert.Equal((false, false), (second.IsCompleted, third.IsCompleted));
         CompleteAll();
         Assert.All([first, second, third], t => Assert.Equal((true, Errno.Ok), (t.IsCompleted, t.Result.Status)));
-        Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
+        Assert.Equal((0, 0), (_mount.Mispredicted, _lost.Count));
     }
 
-    private static byte[] GetAttr(FileHandle file) =>
-        TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file), 1000);
+    private static byte[] GetAttr(FileHandle file) => Ops.GetAttr(file).By(1000);
 
     /// <summary>This mount was cut off, and another one did not wait for it.</summary>
     [Fact]
@@ -279,13 +228,13 @@ public sealed class QueuedMutationTests : IDisposable
         GetDelegation();
         Begin(Lookup("a", 0), new byte[200]);
         CompleteAll();
-        _service.Holds = true;
+        _drive.Own.IsCutOff = true;
         Invoke(Create("a"));
         byte[] recall = new Credentials(0, 0, []).Encode(FileOp.Recall);
-        _service.Execute(recall, own: false);
-        _service.Pass(TimeSpan.FromSeconds(3));
-        _service.Execute(recall, own: false);
-        Assert.Equal(0, BitConverter.ToInt32(_service.Execute(Create("a"), own: false)));
+        _drive.Other.Execute(recall);
+        _drive.Skip(TimeSpan.FromSeconds(3));
+        _drive.Other.Execute(recall);
+        Assert.Equal(0, BitConverter.ToInt32(_drive.Other.Execute(Create("a"))));
         CompleteAll();
         Assert.Equal(("/a", Errno.EEXIST), (_lost.Single()!.Value.Path, _lost[0]!.Value.Status));
     }
@@ -294,7 +243,7 @@ public sealed class QueuedMutationTests : IDisposable
     /// Finding a file of root's is no mutation: nothing shows that the replicas let this mount act as root.
     /// </summary>
     [Fact]
-    public void Nothing_is_predicted_for_a_squashed_root()
+    public void A_squashed_root_gets_no_prediction()
     {
         using var squashed = new QueuedMutationTests(rootSquash: true);
         squashed.FindThenChangeMode();
@@ -302,7 +251,7 @@ public sealed class QueuedMutationTests : IDisposable
 
     /// <summary>What anybody may write shows nothing either.</summary>
     [Fact]
-    public void Nor_where_it_has_written_what_anybody_may_write()
+    public void A_squashed_root_gets_no_prediction_after_writing_a_public_file()
     {
         using var squashed = new QueuedMutationTests(rootSquash: true);
         squashed.WriteThenChangeMode();
@@ -310,61 +259,51 @@ public sealed class QueuedMutationTests : IDisposable
 
     private void WriteThenChangeMode()
     {
-        LeasingService.RunContinuationsHere();
-        FileHandle file = new WireReader(_service.Execute(Create("a"), own: false).AsSpan(sizeof(int) + 1)).Handle();
-        _service.Execute(ChangeMode(file, 0x1b6), own: false);
+        FileHandle file = _drive.Other.HandleFrom(Create("a"));
+        _drive.Other.Execute(ChangeMode(file, 0x1b6));
         for (int i = 0; i < 10; i++)
         {
             Invoke(Write(file));
         }
-        Assert.Equal((Errno.EPERM, 0L), (Begin(ChangeMode(file, 0), new byte[200]).Result.Status, _invoker.Predicted));
+        Assert.Equal((Errno.EPERM, 0L), (Begin(ChangeMode(file, 0), new byte[200]).Result.Status, _mount.Predicted));
     }
 
     /// <summary>As after mounting: emptying a tree of root's need not wait for each file.</summary>
     [Fact]
-    public void That_root_may_act_as_root_shows_when_it_removes_what_others_may_not() =>
+    public void A_privileged_removal_shows_that_root_is_not_squashed() =>
         Assert.InRange(RemoveThenChangeMode(Errno.Ok), 1, 20);
 
     [Fact]
-    public void But_not_when_anybody_may_remove_it()
+    public void A_removal_in_a_public_directory_shows_nothing_about_root()
     {
         using var squashed = new QueuedMutationTests(rootSquash: true);
-        squashed._service.Execute(ChangeMode(FileHandle.Root, 0x1ff), own: false);
+        squashed._drive.Other.Execute(ChangeMode(FileHandle.Root, 0x1ff));
         Assert.Equal(0, squashed.RemoveThenChangeMode(Errno.EPERM));
     }
 
     /// <returns>How many of the mutations were predicted.</returns>
     private long RemoveThenChangeMode(Errno expected)
     {
-        LeasingService.RunContinuationsHere();
-        FileHandle file = new WireReader(_service.Execute(Create("a"), own: false).AsSpan(sizeof(int) + 1)).Handle();
+        FileHandle file = _drive.Other.HandleFrom(Create("a"));
         for (int i = 0; i < 20; i++)
         {
-            _service.Execute(Create($"b{i}"), own: false);
+            _drive.Other.Execute(Create($"b{i}"));
         }
         for (int i = 0; i < 20; i++)
         {
             Invoke(Lookup($"b{i}", 0));
             Invoke(Unlink($"b{i}"));
         }
-        long predicted = _invoker.Predicted;
+        long predicted = _mount.Predicted;
         Assert.Equal(expected, Begin(ChangeMode(file, 0), new byte[200]).Result.Status);
         return predicted;
     }
 
-    private static byte[] ChangeMode(FileHandle file, uint mode) =>
-        TestVolume.Operation(FileOp.SetAttr, (ref WireWriter w) =>
-        {
-            w.Handle(file);
-            w.U32((uint)SetAttrMask.Mode);
-            w.U32(mode);
-            w.Reserve(32).Clear();
-        });
+    private static byte[] ChangeMode(FileHandle file, uint mode) => Ops.SetAttr(file, SetAttrMask.Mode, mode);
 
     private void FindThenChangeMode()
     {
-        LeasingService.RunContinuationsHere();
-        _service.Execute(Create("a"), own: false);
+        _drive.Other.Execute(Create("a"));
         FileHandle file = default;
         for (int i = 0; i < 6; i++)
         {
@@ -379,45 +318,31 @@ public sealed class QueuedMutationTests : IDisposable
     /// Large files are written by unpredicted operations, whose results do not report the free blocks.
     /// </summary>
     [Fact]
-    public void Nothing_is_promised_on_a_drive_that_large_files_have_filled()
+    public void Prediction_stops_on_a_drive_that_large_files_have_filled()
     {
         GetDelegation();
         FileHandle large = Make("large"), small = Make("small");
         byte[] data = new byte[FileLimits.MaxTransferBytes];
         ulong offset = 1 << 20;
-        while (StatusOf(Write(large, offset, data)) == Errno.Ok)
+        while (StatusOf(Ops.Write(large, offset, data)) == Errno.Ok)
         {
             offset += (ulong)data.Length;
         }
-        Assert.Equal(Errno.ENOSPC, StatusOf(Write(small, 0, data)));
+        Assert.Equal(Errno.ENOSPC, StatusOf(Ops.Write(small, 0, data)));
         CompleteAll();
         Assert.Empty(_lost);
         // It is noticed when there is room again.
         StatusOf(Unlink("large"));
-        _service.Pass(TimeSpan.FromSeconds(3));
-        long predicted = _invoker.Predicted;
+        _drive.Skip(TimeSpan.FromSeconds(3));
+        long predicted = _mount.Predicted;
         for (int i = 0; i < 8; i++)
         {
-            Assert.Equal(Errno.Ok, StatusOf(Write(small, 0, data)));
+            Assert.Equal(Errno.Ok, StatusOf(Ops.Write(small, 0, data)));
         }
         CompleteAll();
         Assert.Empty(_lost);
-        Assert.NotEqual(predicted, _invoker.Predicted);
+        Assert.NotEqual(predicted, _mount.Predicted);
     }
 
-    private Errno StatusOf(byte[] operation)
-    {
-        Task<InvokeResult> pending = Begin(operation, new byte[200]);
-        Assert.True(pending.IsCompleted);
-        return pending.Result.Status;
-    }
-
-    private static byte[] Write(FileHandle file, ulong offset, byte[] data) =>
-        TestVolume.Operation(FileOp.Write, (ref WireWriter w) =>
-    {
-        w.Handle(file);
-        w.U64(offset);
-        w.U8(0);
-        w.Bytes(data);
-    });
+    private Errno StatusOf(byte[] operation) => Ops.StatusOf(_mount.Execute(operation));
 }

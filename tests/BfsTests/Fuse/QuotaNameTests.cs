@@ -14,15 +14,14 @@ public sealed class QuotaNameTests
     [InlineData("755", "711", false)]
     public void A_name_is_given_only_to_a_user_that_could_list_it(string topMode, string parentMode, bool isGiven)
     {
-        using var drive = new SnfsdDrive(64 << 20);
-        using var fixture = new FileSystemFixture(service: drive.As(0));
+        using var fixture = new LoopMount();
         FileHandle at = FileHandle.Root;
         foreach (string mode in (string[])[topMode, parentMode, "755"])
         {
-            at = fixture.Wait(fixture.Files.MkdirAsync(FileSystemFixture.Root, at, "secret"u8,
+            at = fixture.Wait(fixture.Files.MkdirAsync(LoopMount.Root, at, "secret"u8,
                 Convert.ToUInt32(mode, 8))).Value.Handle;
         }
-        Assert.Equal("secret", NameFor(FileSystemFixture.Root));
+        Assert.Equal("secret", NameFor(LoopMount.Root));
         Assert.Equal(isGiven ? "secret" : "", NameFor(new Caller(1000, 1000)));
 
         string NameFor(Caller caller) =>

@@ -1,14 +1,14 @@
 using BfsCore.FileProtocol;
 using BfsSim;
 using static BfsTests.Fuse.PartialHolders;
-using static BfsTests.Fuse.VolatileMount;
+using static BfsTests.Fuse.TimedMount;
 
 namespace BfsTests.Fuse;
 
 /// <summary>Mounts that stray from their own directories, also with replicas that delegate only the drive.</summary>
 public sealed class RandomHolderTests
 {
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
 
     /// <summary>Calls do not overlap, so each must see all before it, whichever mount has them queued.</summary>
     [Theory]
@@ -19,8 +19,7 @@ public sealed class RandomHolderTests
     public void Random_calls_see_each_other_and_none_is_mispredicted(ulong seed, int strayPerMille, int? version)
     {
         using PartialHolders holders = new(version);
-        (VolatileDrive drive, VolatileMount[] mounts, FileHandle[] homes) =
-            (holders.Drive, holders.Mounts, holders.Homes);
+        (TestDrive drive, TimedMount[] mounts, FileHandle[] homes) = (holders.Drive, holders.Mounts, holders.Homes);
         SimRandom random = new(seed);
         Dictionary<(FileHandle Directory, string Name), string[]> model = [];
         for (int step = 1000; step < 3000; step++)
@@ -28,7 +27,7 @@ public sealed class RandomHolderTests
             int index = random.Below(mounts.Length);
             (FileHandle Directory, string Name) Draw() =>
                 (homes[random.PerMille(strayPerMille) ? random.Below(homes.Length) : index], $"{random.Below(6)}");
-            (VolatileMount mount, var one, var two) = (mounts[index], Draw(), Draw());
+            (TimedMount mount, var one, var two) = (mounts[index], Draw(), Draw());
             string[]? content = model.GetValueOrDefault(one);
             Assert.Equal(content?[0], Load(mount, one.Directory, one.Name));
             Assert.Equal(!model.ContainsKey(two), mount.Find(two.Name, two.Directory).Failed);

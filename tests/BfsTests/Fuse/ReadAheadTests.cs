@@ -9,14 +9,14 @@ public sealed class ReadAheadTests : IDisposable
     private const int Part = 128 << 10;
     private const int WayMicros = 20_000;
 
-    private readonly FileSystemFixture _fixture;
+    private readonly LoopMount _fixture;
     private readonly FileHandle _file;
     private readonly byte[] _content = new byte[(6 << 20) + 777];
     private long _nowMicros = 1_000_000;
 
     public ReadAheadTests()
     {
-        _fixture = new FileSystemFixture(clock: () => _nowMicros, timers: false);
+        _fixture = new LoopMount(clock: () => _nowMicros, timers: false);
         _fixture.RoundTripMicros = WayMicros;
         new Random(1).NextBytes(_content);
         OpenFile file = _fixture.Create("a");
@@ -32,7 +32,7 @@ public sealed class ReadAheadTests : IDisposable
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void WhateverIsReadIsWhatTheFileHolds(ulong seed)
+    public void Random_reads_return_the_file_s_data(ulong seed)
     {
         var random = new SimRandom(seed);
         OpenFile file = Open();
@@ -43,7 +43,10 @@ public sealed class ReadAheadTests : IDisposable
         {
             if (random.Below(4) == 0)
             {
-                next = random.Below(100) == 0 || next > _content.Length ? random.Below(_content.Length) : next;
+                if (random.Below(100) == 0 || next > _content.Length)
+                {
+                    next = random.Below(_content.Length);
+                }
                 byte[] read = new byte[1 + random.Below(random.Below(8) == 0 ? 1 << 20 : Part)];
                 reads.Add((next, read, _fixture.Files.ReadAsync(file, (ulong)next, read, null).AsTask()));
                 next += read.Length;
@@ -54,10 +57,7 @@ public sealed class ReadAheadTests : IDisposable
                 _fixture.Invoker.Execute(random.Below(_fixture.Invoker.Pending.Count));
             }
         }
-        while (_fixture.Invoker.Pending.Count > 0)
-        {
-            _fixture.Invoker.ExecuteAll();
-        }
+        _fixture.Invoker.ExecuteAll();
         Assert.All(reads, r =>
         {
             int count = Math.Clamp(_content.Length - r.Offset, 0, r.Read.Length);
@@ -103,7 +103,7 @@ public sealed class ReadAheadTests : IDisposable
     }
 
     [Fact]
-    public void Nothing_is_asked_for_in_vain()
+    public void Readahead_fetches_nothing_in_vain()
     {
         int asked = AskedFor(() => ReadInOrder(Open(), parts: 47));
         // Half a part more than there are, as parts end elsewhere.
@@ -119,7 +119,7 @@ public sealed class ReadAheadTests : IDisposable
     [InlineData(1)]
     [InlineData(5)]
     [InlineData(20)]
-    public void On_a_slow_link_no_part_expires_before_it_is_read(int megabits)
+    public void No_part_expires_on_a_slow_link_before_it_is_read(int megabits)
     {
         OpenFile file = Open();
         int asked = AskedFor(() =>
@@ -151,7 +151,7 @@ public sealed class ReadAheadTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void What_is_changed_meanwhile_is_read(bool here)
+    public void A_change_during_readahead_is_read(bool here)
     {
         OpenFile file = Open();
         ReadInOrder(file, parts: 8);
@@ -160,14 +160,13 @@ public sealed class ReadAheadTests : IDisposable
         byte[] changed = new byte[_content.Length];
         if (here)
         {
-            OpenFile writer = _fixture.Wait(_fixture.Files.OpenAsync(FileSystemFixture.Root, _file, OpenMode.Write))
-                .Value;
+            OpenFile writer = _fixture.Wait(_fixture.Files.OpenAsync(LoopMount.Root, _file, OpenMode.Write)).Value;
             _fixture.Wait(_fixture.Files.WriteAsync(writer, 8 * Part, changed.AsSpan(0, Part), true));
         }
         else
         {
             _fixture.Drive.ChangeElsewhere(_file, changed);
-            _fixture.Wait(_fixture.Files.LookupAsync(FileSystemFixture.Root, FileHandle.Root, "a"u8));
+            _fixture.Wait(_fixture.Files.LookupAsync(LoopMount.Root, FileHandle.Root, "a"u8));
         }
         byte[] read = new byte[Part];
         Assert.Equal(Part, _fixture.Wait(_fixture.Files.ReadAsync(file, 8 * Part, read, null)).Value);
@@ -175,7 +174,7 @@ public sealed class ReadAheadTests : IDisposable
     }
 
     [Fact]
-    public void What_is_not_read_soon_takes_no_memory()
+    public void Unread_parts_expire()
     {
         OpenFile file = Open();
         ReadInOrder(file, parts: 8);
@@ -199,8 +198,7 @@ public sealed class ReadAheadTests : IDisposable
 
     private OpenFile Open()
     {
-        Outcome<OpenFile> opened =
-            _fixture.Wait(_fixture.Files.OpenAsync(FileSystemFixture.Root, _file, OpenMode.Read));
+        Outcome<OpenFile> opened = _fixture.Wait(_fixture.Files.OpenAsync(LoopMount.Root, _file, OpenMode.Read));
         Assert.Equal(Errno.Ok, opened.Error);
         return opened.Value;
     }

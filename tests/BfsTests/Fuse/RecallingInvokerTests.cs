@@ -1,7 +1,6 @@
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim;
-using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;
 
@@ -9,26 +8,22 @@ namespace BfsTests.Fuse;
 public sealed class RecallingInvokerTests : IDisposable
 {
     private static readonly Credentials s_root = new(0, 0, []);
-    private static readonly byte[] s_getAttr = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) =>
-        w.Handle(FileHandle.Root));
+    private static readonly byte[] s_getAttr = Ops.GetAttr(FileHandle.Root);
 
-    private readonly LeasingService _service = new() { StepNanos = 1000 };
-    private readonly ManualTimers _timers;
+    private readonly TestDrive _drive = TestDrive.Started();
     private readonly RecallingInvoker _invoker;
 
     public RecallingInvokerTests()
     {
-        _timers = new ManualTimers(() => _service.TimeNanos);
-        _service.Pass(TimeSpan.FromHours(1));
-        _invoker = new RecallingInvoker(_service, s_root, () => _service.TimeNanos / 1000, _timers.After);
+        _drive.Skip(TimeSpan.FromHours(1));
+        _invoker = new RecallingInvoker(_drive.Own, s_root, _drive.NowMicros, _drive.Timers.After);
         Assert.Equal(Errno.Ok, AsHolder(FileOp.Delegate, 0, 0));
     }
 
-    public void Dispose() => _service.Dispose();
+    public void Dispose() => _drive.Dispose();
 
     private Errno AsHolder(FileOp op, params byte[] arguments) =>
-        (Errno)BitConverter.ToInt32(_service.Execute([.. s_root.Encode(op), .. arguments],
-            own: false));
+        (Errno)BitConverter.ToInt32(_drive.Other.Execute([.. s_root.Encode(op), .. arguments]));
 
     private Task<InvokeResult>[] AskMany(int count, CallToken? call = null) =>
         [.. Enumerable.Range(0, count).Select(_ => _invoker.InvokeAsync(s_getAttr, readOnly: true, new byte[100], call)
@@ -40,10 +35,9 @@ public sealed class RecallingInvokerTests : IDisposable
         {
             if (random is not null)
             {
-                _service.CompleteInAnyOrder(random);
+                _drive.Own.CompleteInAnyOrder(random);
             }
-            _service.Pass(TimeSpan.FromMilliseconds(1));
-            _timers.Run();
+            _drive.Pass(TimeSpan.FromMilliseconds(1));
         }
     }
 
@@ -52,7 +46,7 @@ public sealed class RecallingInvokerTests : IDisposable
     [InlineData(true)]
     public void All_waiters_resume_when_the_delegation_is_returned(bool holds)
     {
-        _service.Holds = holds;
+        _drive.Own.IsCutOff = holds;
         Task<InvokeResult>[] waiting = AskMany(20);
         Pass(100, new SimRandom(1));
         Assert.DoesNotContain(waiting, w => w.IsCompleted);
@@ -70,12 +64,12 @@ public sealed class RecallingInvokerTests : IDisposable
         AsHolder(FileOp.Return);
         // The one that goes on first finds that another has it again.
         int executed = 0;
-        _service.Executing = () =>
+        _drive.Own.Executing = () =>
         {
             if (++executed == 2)
             {
-                _service.Executing = null;
-                _service.Pass(TimeSpan.FromSeconds(11));
+                _drive.Own.Executing = null;
+                _drive.Skip(TimeSpan.FromSeconds(11));
                 Assert.Equal(Errno.Ok, AsHolder(FileOp.Delegate, 0, 0));
             }
         };

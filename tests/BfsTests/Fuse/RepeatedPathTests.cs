@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
-using static BfsTests.Fuse.CachingMount;
+using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;
@@ -8,7 +8,7 @@ namespace BfsTests.Fuse;
 /// <summary>Repeated calls whose paths contain "..", which the kernel follows without a lookup.</summary>
 public sealed class RepeatedPathTests : IDisposable
 {
-    private readonly CachingMount _mount = new();
+    private readonly KernelMount _mount = new();
     private readonly ulong _project;
     private readonly ulong _source;
 
@@ -29,12 +29,13 @@ public sealed class RepeatedPathTests : IDisposable
     {
         ulong file = MakeWithFormerName();
         Assert.Equal(Errno.ESTALE, _mount.TryOpen(file));
-        _ = leavesItsStart ? _mount.LookUp(_source, "deep") : _mount.LookUp(_project, "src");
+        (ulong start, string first) = leavesItsStart ? (_source, "deep") : (_project, "src");
+        _mount.LookUp(start, first);
         Assert.Equal(Errno.Ok, _mount.TryOpen(_mount.LookUp(_project, "f")));
     }
 
     [Fact]
-    public void So_does_one_that_met_a_replaced_link_first()
+    public void An_open_that_met_a_replaced_link_gets_ESTALE_once_only()
     {
         MakeWithFormerName();
         _mount.MakeLinkElsewhere(_project, "link", "old");
@@ -49,7 +50,7 @@ public sealed class RepeatedPathTests : IDisposable
 
     /// <summary>"src/deep/../.." in a working directory that another mount has renamed.</summary>
     [Fact]
-    public void So_does_a_listing_of_the_parent()
+    public void A_listing_of_the_parent_gets_ESTALE_once_only()
     {
         _mount.LookUp(Root, "project");
         _mount.RenameElsewhere(Root, "project", "moved");

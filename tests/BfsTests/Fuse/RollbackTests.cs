@@ -6,8 +6,8 @@ namespace BfsTests.Fuse;
 /// <summary>A mount outlives a power failure of the replicas, which undoes its last operations.</summary>
 public sealed class RollbackTests : IDisposable
 {
-    private readonly VolatileDrive _drive = new();
-    private VolatileMount _mount = null!;
+    private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true };
+    private TimedMount _mount = null!;
     private OpenFile _file = null!;
 
     public void Dispose() => _drive.Dispose();
@@ -15,7 +15,7 @@ public sealed class RollbackTests : IDisposable
     /// <summary>A file with "one " in it is on the disks.</summary>
     private void Start(bool delegates)
     {
-        _mount = new VolatileMount(_drive, delegates);
+        _mount = new TimedMount(_drive, delegates);
         _mount.WarmUp();
         _file = _mount.Create("file");
         _mount.Write(_file, 0, "one ");
@@ -28,13 +28,7 @@ public sealed class RollbackTests : IDisposable
         _drive.LosePower();
     }
 
-    private void Idle()
-    {
-        for (TimeSpan time = default; time < 1.2 * Syncer.SyncDelay; time += TimeSpan.FromMilliseconds(10))
-        {
-            _drive.Pass(TimeSpan.FromMilliseconds(10));
-        }
-    }
+    private void Idle() => _drive.Idle(1.2 * Syncer.SyncDelay.TotalSeconds);
 
     [Theory]
     [InlineData(false)]
@@ -95,7 +89,7 @@ public sealed class RollbackTests : IDisposable
         FileHandle from = _mount.Mkdir("from"), to = _mount.Mkdir("to"), other = _mount.Mkdir("other");
         Assert.Equal(Errno.Ok, _mount.Fsync(_mount.Create("name", from)));
         Assert.Equal(Errno.Ok, _drive.Wait(
-            _mount.Files.RenameAsync(FileSystemFixture.Root, from, "name"u8, to, "name"u8, RenameFlags.None)));
+            _mount.Files.RenameAsync(LoopMount.Root, from, "name"u8, to, "name"u8, RenameFlags.None)));
         LoseAWrite();
         Assert.Equal([Errno.Ok, Errno.EIO, Errno.EIO, Errno.EIO, Errno.Ok, Errno.Ok],
             new[] { other, from, to, FileHandle.Root, from, FileHandle.Root }.Select(_mount.FsyncDirectory));
@@ -103,7 +97,7 @@ public sealed class RollbackTests : IDisposable
     }
 
     [Fact]
-    public void What_was_changed_seconds_before_the_failure_is_not_affected()
+    public void A_change_seconds_before_the_failure_survives()
     {
         Start(delegates: true);
         OpenFile early = _mount.Create("early");
@@ -124,7 +118,7 @@ public sealed class RollbackTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.Fsync(_mount.Create("after the clock was set")));
         OpenFile lost = _mount.Create("lost");
         LoseAWrite();
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         OpenFile theirs = other.Create("theirs");
         other.Write(theirs, 0, "synced");
         Assert.Equal(Errno.Ok, other.Fsync(theirs));
@@ -138,10 +132,10 @@ public sealed class RollbackTests : IDisposable
     [Fact]
     public void A_holder_whose_delegation_is_undone_spares_the_files_of_others_and_gets_it_again()
     {
-        _mount = new VolatileMount(_drive, delegates: true);
+        _mount = new TimedMount(_drive, delegates: true);
         _file = _mount.Create("file");
         Assert.Equal(Errno.Ok, _mount.Fsync(_file));
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         OpenFile theirs = other.Open(_file.Handle);
         Assert.Equal(Errno.Ok, other.Fsync(theirs));
         _drive.Pass(TimeSpan.FromSeconds(3));
@@ -167,7 +161,7 @@ public sealed class RollbackTests : IDisposable
     public void An_idle_mount_takes_its_lock_again_and_releases_what_came_back(bool delegates)
     {
         Start(delegates);
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         OpenFile released = _mount.Create("released");
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(released), _mount.Fsync(released)));
         _mount.Files.Release(released);
@@ -185,7 +179,7 @@ public sealed class RollbackTests : IDisposable
     public void A_holder_whose_lock_another_mount_took_gets_an_error(bool isReleasedAgain)
     {
         Start(delegates: false);
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         OpenFile theirs = other.Open(_file.Handle);
         Assert.Equal((Errno.Ok, Errno.Ok), (other.Fsync(theirs), _mount.Lock(_file)));
         _drive.LosePower();
@@ -200,8 +194,8 @@ public sealed class RollbackTests : IDisposable
     [Fact]
     public void Locks_count_on_a_new_drive_whose_first_mounting_was_undone()
     {
-        _mount = new VolatileMount(_drive, delegates: false);
-        VolatileMount other = new(_drive, delegates: false);
+        _mount = new TimedMount(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         _drive.LosePower();
         Idle();
         _file = _mount.Create("file");
@@ -211,7 +205,7 @@ public sealed class RollbackTests : IDisposable
     [Fact]
     public void The_background_sync_leaves_another_mount_its_delegation()
     {
-        VolatileMount other = new(_drive, delegates: false);
+        TimedMount other = new(_drive, delegates: false);
         _drive.Pass(0.8 * Syncer.SyncDelay);
         Start(delegates: true);
         _drive.Pass(0.4 * Syncer.SyncDelay);

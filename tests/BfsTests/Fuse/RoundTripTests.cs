@@ -14,25 +14,20 @@ public sealed class RoundTripTests : IDisposable
     private const uint ReadWrite = 2;
     private const int Page = 4096;
 
-    private readonly SnfsdDrive _drive = new(64 << 20);
-    private readonly FileSystemFixture _fixture;
+    private readonly LoopMount _fixture;
     private readonly TestKernel _kernel;
 
     public RoundTripTests()
     {
         // The clock stands still: coalescing and TTLs must not depend on the test's speed.
-        _fixture = new FileSystemFixture(service: _drive.As(0), clock: () => 0, timers: false);
+        _fixture = new LoopMount( clock: () => 0, timers: false);
         _kernel = new TestKernel(_fixture);
     }
 
-    public void Dispose()
-    {
-        _fixture.Dispose();
-        _drive.Dispose();
-    }
+    public void Dispose() => _fixture.Dispose();
 
     [Fact]
-    public void ReadingASmallFileIsOneOperation()
+    public void Reading_a_small_file_is_one_operation()
     {
         FileHandle file = NewFile("a", 3 * Page);
         ulong handle = 0;
@@ -45,7 +40,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void AFileThatChangedBringsItsContentIfItsNameWasLookedUp()
+    public void A_file_that_changed_brings_its_content_if_its_name_was_looked_up()
     {
         FileHandle file = NewFile("a", 100);
         ulong handle = Open(file, 0);
@@ -62,7 +57,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void ReadingALargeFileIsOneOperationForItsAttributesAndOneForEachPiece()
+    public void Reading_a_large_file_is_one_operation_for_its_attributes_and_one_for_each_piece()
     {
         FileHandle file = NewFile("a", 120 * 1024);
         ulong handle = 0;
@@ -72,7 +67,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void MakingASmallFileIsThreeOperations()
+    public void Making_a_small_file_is_three_operations()
     {
         Costs("the name", () => Lookup("a"), FileOp.Lookup);
         FuseEntryOut entry = default;
@@ -86,7 +81,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void WritingAFileInPartsAndReadingThemIsOneOperation()
+    public void Writing_a_file_in_parts_and_reading_them_is_one_operation()
     {
         (FuseEntryOut entry, ulong handle) = Create("a");
         var file = FileHandle.Unpack(entry.NodeId);
@@ -104,7 +99,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void LinkingALargeProgramIsAnOperationForEachPieceOfIt()
+    public void Linking_a_large_program_is_an_operation_for_each_piece_of_it()
     {
         (FuseEntryOut entry, ulong handle) = Create("a");
         var file = FileHandle.Unpack(entry.NodeId);
@@ -122,7 +117,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void RemovingAFileIsOneOperation()
+    public void Removing_a_file_is_one_operation()
     {
         FileHandle file = NewFile("a", 100);
         NewFile("b", 100);
@@ -134,9 +129,9 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void AskingForAttributesIsOneOperation()
+    public void Asking_for_attributes_is_one_operation()
     {
-        using FileSystemFixture elsewhere = new(service: _drive.As(1));
+        using LoopMount elsewhere = new(drive: _fixture.Drive, client: 1);
         FileHandle file = elsewhere.Create("a").Handle;
         Costs("", () => Stat(file), FileOp.GetAttr);
         Open(file, 0);
@@ -144,7 +139,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void MakingAndRenamingAreOneOperation()
+    public void Making_and_renaming_are_one_operation()
     {
         byte[] mode = Bytes(new FuseMkdirIn { Mode = 0x1FF });
         Costs("", () => Assert.Equal(0, _kernel.Ask(FuseOpcode.Mkdir, 1, mode, Name("d")).Error), FileOp.Mkdir);
@@ -156,7 +151,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void ListingADirectoryIsOneOperationForEachPieceOfIt()
+    public void Listing_a_directory_is_one_operation_for_each_piece_of_it()
     {
         for (int i = 0; i < 200; i++)
         {
@@ -171,7 +166,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void ListingAnUncachedDirectoryIsOneOperation() =>
+    public void Listing_an_uncached_directory_is_one_operation() =>
         Costs("", () => Assert.Equal(2, List()), FileOp.Readdir);
 
     private void Costs(string why, Action calls, params FileOp[] expected)
@@ -199,7 +194,7 @@ public sealed class RoundTripTests : IDisposable
     private void Change(FileHandle file, int bytes)
     {
         AttributeChange change = new(SetAttrMask.Size, 0, 0, 0, (ulong)bytes, 0, 0);
-        Assert.False(_fixture.Wait(_fixture.Files.SetAttrAsync(FileSystemFixture.Root, file, change)).Failed);
+        Assert.False(_fixture.Wait(_fixture.Files.SetAttrAsync(LoopMount.Root, file, change)).Failed);
     }
 
     private void Lookup(string name) => _kernel.Ask(FuseOpcode.Lookup, 1, Name(name));

@@ -8,7 +8,7 @@ using BfsClient.Mount.Windows;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
-using static BfsTests.Fuse.VolatileMount;
+using static BfsTests.Fuse.TimedMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
@@ -18,16 +18,16 @@ public sealed class SnapshotBrowsingTests : IDisposable
 {
     private const string Hidden = ".snapshots";
 
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
 
-    private readonly VolatileDrive _drive = new(isShared: true);
-    private readonly VolatileMount _mount;
+    private readonly TestDrive _drive = new() { CanLosePower = true };
+    private readonly TimedMount _mount;
     private readonly FileHandle _directory;
     private readonly FileHandle _file;
 
     public SnapshotBrowsingTests()
     {
-        _mount = new VolatileMount(_drive, delegates: true);
+        _mount = new TimedMount(_drive, delegates: true);
         _directory = _mount.Mkdir("d");
         _file = Save("f", "old");
         Assert.False(_drive.Wait(Files.LinkAsync(s_root, _file, _directory, "link"u8)).Failed);
@@ -44,23 +44,23 @@ public sealed class SnapshotBrowsingTests : IDisposable
     {
         string[] names = List(FileHandle.Root);
         Assert.Equal(Errno.ENOENT, _mount.Find(Hidden).Error);
-        _drive.TakeSnapshot(0, "a");
+        _drive.TakeSnapshot("a");
         Assert.Equal(SnapshotWire.Directory, _mount.Find(Hidden).Value.Handle);
 
-        int before = _drive.OperationsOf(0);
+        int before = _drive[0].Log.Count;
         Assert.Equal(names, List(FileHandle.Root));
-        Assert.Equal(before, _drive.OperationsOf(0));
+        Assert.Equal(before, _drive[0].Log.Count);
     }
 
     [Fact]
     public void New_and_deleted_snapshots_are_seen_at_once()
     {
-        uint first = _drive.TakeSnapshot(0, "a");
+        uint first = _drive.TakeSnapshot("a");
         Assert.Equal(["a"], List(SnapshotWire.Directory));
         Assert.Equal(Errno.ENOENT, _mount.Find("b", SnapshotWire.Directory).Error);
         long ctime = _mount.Stat(SnapshotWire.Directory).CtimeNanos;
 
-        uint second = _drive.TakeSnapshot(0, "b");
+        uint second = _drive.TakeSnapshot("b");
         Assert.Equal("old", Load(_mount, Resolve(".snapshots/b/d"), "f"));
         Assert.Equal(["a", "b"], List(SnapshotWire.Directory));
         Assert.NotEqual(ctime, _mount.Stat(SnapshotWire.Directory).CtimeNanos);
@@ -74,7 +74,7 @@ public sealed class SnapshotBrowsingTests : IDisposable
     [Fact]
     public void A_holder_sees_the_snapshot_that_another_mount_has_requested()
     {
-        VolatileMount other = new(_drive, delegates: true);
+        TimedMount other = new(_drive, delegates: true);
         Assert.Equal(Errno.ENOENT, _mount.Find(Hidden).Error);
         _drive.Idle(11);
         for (int i = 0; i < 8; i++)
@@ -82,7 +82,7 @@ public sealed class SnapshotBrowsingTests : IDisposable
             Save("f", $"new{i}");
         }
         Assert.True(_mount.Files.IsDelegated(_file));
-        _drive.TakeSnapshot(1, "a");
+        _drive.TakeSnapshot("a", client: 1);
         Assert.Equal("new7", Load(_mount, Resolve(".snapshots/a/d"), "f"));
         Assert.Equal("new7", Load(other, Resolve(".snapshots/a/d"), "f"));
     }
@@ -91,7 +91,7 @@ public sealed class SnapshotBrowsingTests : IDisposable
     public void Changes_of_the_name_are_not_predicted()
     {
         List(FileHandle.Root);
-        uint id = _drive.TakeSnapshot(0, "a");
+        uint id = _drive.TakeSnapshot("a");
         Assert.Equal(Errno.EEXIST, _drive.Wait(Files.MkdirAsync(s_root, FileHandle.Root, Bytes(Hidden), 0x1ed)).Error);
         List(FileHandle.Root);
         Assert.NotEqual(Errno.Ok, _drive.Wait(
@@ -99,10 +99,10 @@ public sealed class SnapshotBrowsingTests : IDisposable
         _drive.DeleteSnapshot(id);
 
         FileHandle real = _mount.Mkdir(Hidden);
-        _drive.TakeSnapshot(0, "b");
+        _drive.TakeSnapshot("b");
         Assert.Equal(real, _mount.Find(Hidden).Value.Handle);
         Assert.Contains(Hidden, List(FileHandle.Root));
-        VolatileMount backup = new(_drive, delegates: true, snapshot: "b");
+        TimedMount backup = new(_drive, delegates: true, snapshot: "b");
         Assert.Equal("old", Load(backup, backup.Find("d", backup.Stack.Root).Value.Handle, "f"));
 
         Assert.Equal(Errno.Ok, _drive.Wait(Files.RmdirAsync(s_root, FileHandle.Root, Bytes(Hidden))));
@@ -113,11 +113,11 @@ public sealed class SnapshotBrowsingTests : IDisposable
     [Fact]
     public void Changes_fail_and_locks_succeed_without_a_request()
     {
-        _drive.TakeSnapshot(0, "a");
+        _drive.TakeSnapshot("a");
         (FileHandle directory, FileHandle file) = (Resolve(".snapshots/a/d"), Resolve(".snapshots/a/d/f"));
         _drive.Idle(30);
         OpenFile open = _mount.Open(file, OpenMode.Read);
-        int before = _drive.OperationsOf(0);
+        int before = _drive[0].Log.Count;
 
         AttributeChange chmod = new(SetAttrMask.Mode, 0, 0, 0, 0, 0, 0);
         Assert.All((Errno[])
@@ -144,7 +144,7 @@ public sealed class SnapshotBrowsingTests : IDisposable
         Assert.Equal(Errno.EAGAIN, _drive.Wait(Files.SetLockAsync(open, exclusive, waits: false, call: null)));
         _drive.Idle(30);
         Files.Release(open);
-        Assert.Equal((before, 0), (_drive.OperationsOf(0), _mount.Stack.OpenInodes));
+        Assert.Equal((before, 0), (_drive[0].Log.Count, _mount.Stack.OpenInodes));
 
         Assert.Equal(Errno.EXDEV,
             _drive.Wait(Files.CopyAsync(_mount.Open(file, OpenMode.Read), 0, _mount.Open(_file), 0, 3, null)).Error);
@@ -153,9 +153,9 @@ public sealed class SnapshotBrowsingTests : IDisposable
     [Fact]
     public void Snapshots_differ_in_content_and_inode_numbers_but_links_do_not()
     {
-        _drive.TakeSnapshot(0, "a");
+        _drive.TakeSnapshot("a");
         Save("f", "new");
-        _drive.TakeSnapshot(0, "b");
+        _drive.TakeSnapshot("b");
         Save("f", "now");
         string[] directories = [".snapshots/a/d", ".snapshots/b/d", "d"];
         Assert.Equal(["old", "new", "now"], directories.Select(path => Load(_mount, Resolve(path), "f")));
@@ -173,19 +173,19 @@ public sealed class SnapshotBrowsingTests : IDisposable
     [Fact]
     public void An_open_below_the_directory_looks_no_name_up_again()
     {
-        _drive.TakeSnapshot(0, "a");
+        _drive.TakeSnapshot("a");
         TestKernel kernel = _mount.NewKernel();
         ulong node = Walk(kernel, ".snapshots/a/d/f").NodeId;
-        int before = _drive.OperationsOf(0);
+        int before = _drive[0].Log.Count;
         Open(kernel, FuseOpcode.Open, node);
         Open(kernel, FuseOpcode.Open, node);
-        Assert.Equal(before + 1, _drive.OperationsOf(0));
+        Assert.Equal(before + 1, _drive[0].Log.Count);
     }
 
     [Fact]
-    public void What_is_open_in_a_deleted_snapshot_gives_ESTALE_and_no_empty_listing()
+    public void Open_files_of_a_deleted_snapshot_give_ESTALE_and_no_empty_listing()
     {
-        uint id = _drive.TakeSnapshot(0, "a");
+        uint id = _drive.TakeSnapshot("a");
         TestKernel kernel = _mount.NewKernel();
         ulong directory = Walk(kernel, ".snapshots/a/d").NodeId, file = Walk(kernel, ".snapshots/a/d/f").NodeId;
         FuseReadIn listing = new() { FileHandle = Open(kernel, FuseOpcode.OpenDir, directory), Size = 4096 };
@@ -202,19 +202,19 @@ public sealed class SnapshotBrowsingTests : IDisposable
             kernel.Ask(FuseOpcode.GetAttr, file).Error,
         ], error => Assert.Equal(Errno.ESTALE, (Errno)(-error)));
         _drive.Idle(15);
-        int before = _drive.OperationsOf(0);
+        int before = _drive[0].Log.Count;
         _drive.Idle(30);
-        Assert.Equal((before, 0), (_drive.OperationsOf(0), _mount.Log.Count("")));
+        Assert.Equal((before, 0), (_drive[0].Log.Count, _mount.Log.Count("")));
     }
 
     [Fact]
     public void A_mounted_snapshot_has_the_live_inode_numbers_and_recalls_nothing()
     {
-        _drive.TakeSnapshot(0, "a");
+        _drive.TakeSnapshot("a");
         Save("f", "new");
         Assert.True(_mount.Mutator.HoldsDrive);
 
-        VolatileMount backup = new(_drive, delegates: true, snapshot: "a");
+        TimedMount backup = new(_drive, delegates: true, snapshot: "a");
         TestKernel kernel = backup.NewKernel();
         Dictionary<string, ulong> top = ListNumbers(kernel, FileHandle.Root.Packed);
         Assert.Equal((1ul, 1ul, _directory.Inode), (top["."], top[".."], top["d"]));
@@ -237,15 +237,15 @@ public sealed class SnapshotBrowsingTests : IDisposable
     [Fact]
     public void A_mounted_snapshot_is_cached_beside_writers_until_it_is_deleted()
     {
-        uint id = _drive.TakeSnapshot(0, "a");
-        VolatileMount backup = new(_drive, delegates: true, snapshot: "a");
+        uint id = _drive.TakeSnapshot("a");
+        TimedMount backup = new(_drive, delegates: true, snapshot: "a");
         FileHandle directory = backup.Find("d", backup.Stack.Root).Value.Handle;
         Assert.Equal("old", Load(backup, directory, "f"));
         Save("f", "new");
         Assert.Equal(Errno.Ok, _drive.Wait(Files.SyncFsAsync()));
-        int before = _drive.OperationsOf(1);
+        int before = _drive[1].Log.Count;
         Assert.Equal("old", Load(backup, directory, "f"));
-        Assert.Equal(before, _drive.OperationsOf(1));
+        Assert.Equal(before, _drive[1].Log.Count);
 
         _drive.DeleteSnapshot(id);
         TestKernel kernel = backup.NewKernel();
@@ -262,8 +262,8 @@ public sealed class SnapshotBrowsingTests : IDisposable
     [Fact]
     public void A_mounted_snapshot_survives_a_power_failure()
     {
-        _drive.TakeSnapshot(0, "a");
-        VolatileMount backup = new(_drive, delegates: true, snapshot: "a");
+        _drive.TakeSnapshot("a");
+        TimedMount backup = new(_drive, delegates: true, snapshot: "a");
         _drive.LosePower();
         Assert.Equal("old", Load(backup, backup.Find("d", backup.Stack.Root).Value.Handle, "f"));
     }

@@ -15,9 +15,9 @@ internal sealed class TestKernel : IFuseReplies
     private readonly Action _settle;
     private ulong _unique = 2;
 
-    public TestKernel(FileSystemFixture fixture, bool strict = false, Func<uint, bool>? isKilled = null,
+    public TestKernel(LoopMount fixture, bool strict = false, Func<uint, bool>? isKilled = null,
         Action<Action>? later = null)
-        : this(fixture.Files, () => Settle(fixture), strict, isKilled, later)
+        : this(fixture.Files, fixture.Settle, strict, isKilled, later)
     {
     }
 
@@ -67,22 +67,9 @@ internal sealed class TestKernel : IFuseReplies
         return reply is null ? (0, []) : (MemoryMarshal.Read<FuseOutHeader>(reply).Error, reply[16..]);
     }
 
-    public void Receive(byte[] message)
-    {
-        // As on a relay's thread: continuations run where the operation completes.
-        SynchronizationContext.SetSynchronizationContext(null);
-        Session.Receive(message);
-    }
+    public void Receive(byte[] message) => Session.Receive(message);
 
     public void Settle() => _settle();
-
-    private static void Settle(FileSystemFixture fixture)
-    {
-        while (fixture.Invoker.Outstanding > 0)
-        {
-            fixture.Loop.RunOnce();
-        }
-    }
 
     public static bool IsNotification(byte[] message) => MemoryMarshal.Read<FuseOutHeader>(message).Unique == 0;
 

@@ -12,7 +12,7 @@ public sealed class UnleasedRenameTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void These_are_leased_only_if_its_result_is(bool isLeased)
+    public void The_directories_stay_leased_only_if_the_result_is(bool isLeased)
     {
         ClientCache cache = new(new Validity(new UnbrokenLease(), ttlMicros: 1, () => 0), new FailureLog(Assert.Fail),
             maxInodes: 16, maxDataBytes: 0);

@@ -22,7 +22,7 @@ public sealed class EarlierProgramTests : IDisposable
     [Fact]
     public void A_program_uses_the_drive_through_the_released_types_of_the_mount()
     {
-        using var drive = new Fuse.FileSystemFixture();
+        using var drive = new Fuse.LoopMount();
         byte[] content = [.. Enumerable.Range(0, 100_000).Select(i => (byte)i)];
         (byte[] read, ulong size) = drive.Wait(EarlierFiles.WriteAndReadAsync(drive.Invoker, content,
             () => drive.Loop.Now.MonotonicMicros, drive.Loop.AddTimer));

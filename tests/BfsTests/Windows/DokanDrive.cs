@@ -18,8 +18,8 @@ internal sealed class DokanDrive : IDisposable
 {
     public const uint Serial = 0xB0F5;
 
-    private readonly SnfsdDrive _drive = new();
-    private readonly FileSystemFixture _here;
+    private readonly TestDrive _drive = new() { FollowsWallClock = true };
+    private readonly LoopMount _here;
     private readonly DokanFrontEnd _front;
     private readonly Thread _thread;
     private volatile bool _ends;
@@ -29,11 +29,10 @@ internal sealed class DokanDrive : IDisposable
     public DokanDrive(TimeSpan? patience = null, TimeSpan? sleepBeat = null)
     {
         Load();
-        _here = new FileSystemFixture(service: _drive.As(0));
+        _here = new LoopMount(drive: _drive);
         Assert.Equal(Errno.Ok, _here.Wait(_here.Stack.StartAsync()));
         var owner = new AttributeChange(SetAttrMask.Mode, 0x3FF, 0, 0, 0, 0, 0);
-        Assert.Equal(Errno.Ok,
-            _here.Wait(_here.Files.SetAttrAsync(FileSystemFixture.Root, FileHandle.Root, owner)).Error);
+        Assert.Equal(Errno.Ok, _here.Wait(_here.Files.SetAttrAsync(LoopMount.Root, FileHandle.Root, owner)).Error);
         var files = new WindowsFileSystem(_here.Files, new Caller(WindowsDrive.User, WindowsDrive.User), () =>
             _here.Loop.Now.MonotonicMicros)
         {
@@ -102,13 +101,13 @@ internal sealed class DokanDrive : IDisposable
         OnLoop(() => done = CallAsync());
         done.Wait();
 
-        async Task CallAsync() => await call(_here.Files, (await _here.Files.LookupAsync(FileSystemFixture.Root,
+        async Task CallAsync() => await call(_here.Files, (await _here.Files.LookupAsync(LoopMount.Root,
             FileHandle.Root, Encoding.UTF8.GetBytes(name))).Value.Handle);
     }
 
     /// <summary>Gives what has a name in the root directory to root.</summary>
     public void GiveAway(string name, uint mode) => AsRoot(name, (files, file) => files.SetAttrAsync(
-        FileSystemFixture.Root, file,
+        LoopMount.Root, file,
         new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Mode, mode, 0, 0, 0, 0, 0)));
 
     /// <summary>The replicas answer what was asked while they were held.</summary>

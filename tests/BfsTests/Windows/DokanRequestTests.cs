@@ -34,7 +34,7 @@ public class DokanRequestTests
     }
 
     [Fact]
-    public void ARefusedOpenThatWantsToDeleteStaysRefused()
+    public void A_refused_open_that_wants_to_delete_stays_refused()
     {
         using DokanDrive drive = new();
         MakeDirectory("\\private");
@@ -53,7 +53,7 @@ public class DokanRequestTests
     [InlineData("sticky")]
     [InlineData("access list")]
     [InlineData("append-only")]
-    public void WhatADirectoryKeepsIsNotReportedAsDeleted(string reason)
+    public void A_name_that_its_directory_protects_is_not_reported_as_deleted(string reason)
     {
         using DokanDrive drive = new();
         MakeDirectory("\\theirs");
@@ -62,14 +62,14 @@ public class DokanRequestTests
         drive.GiveAway("theirs", reason == "mode" ? Mode755 : 0x1FF);
         if (reason == "access list")
         {
-            drive.AsRoot("theirs", (files, file) => files.SetXattrAsync(FileSystemFixture.Root, file,
+            drive.AsRoot("theirs", (files, file) => files.SetXattrAsync(LoopMount.Root, file,
                 "system.posix_acl_access"u8, ExtendedChange.Set,
                 Snfsd.TestVolume.Acl((2, WindowsDrive.User, 5), 7)));
         }
         else if (reason == "append-only")
         {
             drive.AsRoot("theirs", (files, file) =>
-                files.ProtectAsync(FileSystemFixture.Root, file, AttributeFlags.IsAppendOnly));
+                files.ProtectAsync(LoopMount.Root, file, AttributeFlags.IsAppendOnly));
         }
         else if (reason == "sticky")
         {
@@ -90,7 +90,7 @@ public class DokanRequestTests
 
     /// <summary>DeleteFile, del and fopen.</summary>
     [Fact]
-    public void AFolderIsNotOpenedAsAFile()
+    public void A_folder_is_not_opened_as_a_file()
     {
         using DokanDrive drive = new();
         MakeDirectory("\\empty");
@@ -107,7 +107,7 @@ public class DokanRequestTests
     [Theory]
     [InlineData(Year2001 + 1)]
     [InlineData(-1)]
-    public void ATimeThatIsSetThroughAHandleOutlastsItsWrites(long time)
+    public void A_time_that_is_set_through_a_handle_outlasts_its_writes(long time)
     {
         using DokanDrive drive = new();
         Save("\\f", "");
@@ -124,14 +124,14 @@ public class DokanRequestTests
         Close(handle);
         long stored = 0;
         drive.AsRoot("f", async (files, file) =>
-            stored = (await files.GetAttrAsync(FileSystemFixture.Root, file)).Value.MtimeNanos);
+            stored = (await files.GetAttrAsync(LoopMount.Root, file)).Value.MtimeNanos);
         Assert.Equal((expected, "Hell"), (FileTime.FromNanos(stored).ToFileTimeUtc(), Text("\\f")));
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void TheTimeAdvancesWithAnotherHandlesWriteOrAfterMinusTwo(bool otherHandle)
+    public void The_time_advances_with_another_handle_s_write_or_after_minus_two(bool otherHandle)
     {
         using DokanDrive drive = new();
         Save("\\f", "");
@@ -149,7 +149,7 @@ public class DokanRequestTests
     [InlineData(0x1B6, NtStatus.Success, NtStatus.Success)]
     [InlineData(0x1A4, NtStatus.Success, NtStatus.AccessDenied)]
     [InlineData(0x180, NtStatus.AccessDenied, NtStatus.AccessDenied)]
-    internal void MaximumAllowedGetsWhatTheModeGrants(uint mode, NtStatus reading, NtStatus writing)
+    internal void Maximum_allowed_gets_what_the_mode_grants(uint mode, NtStatus reading, NtStatus writing)
     {
         using DokanDrive drive = new();
         Save("\\f", "text");
@@ -162,7 +162,7 @@ public class DokanRequestTests
     }
 
     [Fact]
-    public void PagesGoThroughHandlesWithoutTheRightToData()
+    public void Pages_go_through_handles_without_the_right_to_data()
     {
         using DokanDrive drive = new();
         Save("\\f", "plain");
@@ -176,7 +176,7 @@ public class DokanRequestTests
     }
 
     [Fact]
-    public void WriteThroughWaitsForTheDisks()
+    public void Write_through_waits_for_the_disks()
     {
         using DokanDrive drive = new();
         Save("\\f", "");
@@ -186,7 +186,7 @@ public class DokanRequestTests
     }
 
     [Fact]
-    public void AnEditorReplacesAFileWhoseDirectoryWindowsHasOpened()
+    public void An_editor_replaces_a_file_whose_directory_Windows_has_opened()
     {
         using DokanDrive drive = new();
         Save("\\plain", "old");
@@ -200,7 +200,7 @@ public class DokanRequestTests
     }
 
     [Fact]
-    public void AnInternalErrorFailsItsCallAndIsLogged()
+    public void An_internal_error_fails_its_call_and_is_logged()
     {
         using DokanDrive drive = new();
         Save("\\f", "text");

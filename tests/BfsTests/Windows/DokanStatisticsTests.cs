@@ -9,7 +9,7 @@ namespace BfsTests.Windows;
 public sealed class DokanStatisticsTests
 {
     [Fact]
-    public async Task CallsAreCountedAndListedWhileTheyWait()
+    public async Task Calls_are_counted_and_listed_while_they_wait()
     {
         using DokanDrive drive = new();
         Save("\\a", "12345");

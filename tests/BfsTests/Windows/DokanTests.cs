@@ -18,7 +18,7 @@ public class DokanTests
     private static readonly string[] s_names = ["a", "A", "b.txt", "B.TXT", "dir", "Dir", "e"];
 
     [Fact]
-    public void FilesAreMadeReadListedRenamedAndDeleted()
+    public void Files_are_made_read_listed_renamed_and_deleted()
     {
         using DokanDrive drive = new();
         Assert.Equal(("Übung", "NTFS", Serial), Volume());
@@ -40,7 +40,7 @@ public class DokanTests
 
     /// <summary>Windows writes pages after the program has unmapped the file and closed its handle.</summary>
     [Fact]
-    public void MappedPagesAreWrittenAfterTheHandleIsClosed()
+    public void Mapped_pages_are_written_after_the_handle_is_closed()
     {
         using DokanDrive drive = new();
         Save("\\mapped", new string('a', 5000));
@@ -57,7 +57,7 @@ public class DokanTests
 
     /// <summary>The library has two threads here: the other programs' requests wait in the driver.</summary>
     [Fact]
-    public void RequestsWithoutAThreadSurviveAnOutageOfMinutes()
+    public void Requests_without_a_thread_survive_an_outage_of_minutes()
     {
         using DokanDrive drive = new(TimeSpan.FromMilliseconds(5));
         Task<NtStatus>[] programs = StallPrograms(drive);
@@ -67,7 +67,7 @@ public class DokanTests
     }
 
     [Fact]
-    public void TheFirstFreeThreadFetchesAllRequestsWhichThenWaitAsLongAsItTakes()
+    public void The_first_free_thread_fetches_all_requests_which_then_wait_as_long_as_it_takes()
     {
         using DokanDrive drive = new(TimeSpan.FromMilliseconds(5));
         Task<NtStatus>[] programs = StallPrograms(drive);
@@ -84,7 +84,7 @@ public class DokanTests
     }
 
     [Fact]
-    public async Task ARelayEndsThoughCallsWaitForTheReplicas()
+    public async Task A_relay_ends_though_calls_wait_for_the_replicas()
     {
         using DokanDrive drive = new(TimeSpan.FromMilliseconds(5));
         Task<NtStatus>[] programs = StallPrograms(drive);
@@ -120,7 +120,7 @@ public class DokanTests
     /// Windows' driver looks whether it is answered, and may do so before a machine that wakes has answered.
     /// </summary>
     [Fact]
-    public void ADriveThatIsLostInSleepComesBack()
+    public void A_drive_that_is_lost_in_sleep_comes_back()
     {
         using DokanDrive drive = new(sleepBeat: TimeSpan.FromSeconds(1));
         Save("\\kept", "text");
@@ -138,7 +138,7 @@ public class DokanTests
     [InlineData(DokanNet.DokanStatus.VersionError, "driver does not run: install Dokany 2")]
     [InlineData(DokanNet.DokanStatus.DriveLetterError, "choose a free drive letter")]
     [InlineData(DokanNet.DokanStatus.MountError, "B:\\ is in use")]
-    public void WhatCannotBeMountedSaysWhatToDo(DokanNet.DokanStatus refusal, string advice)
+    public void A_failed_mount_says_what_to_do(DokanNet.DokanStatus refusal, string advice)
     {
         Load();
         using EventLoop loop = new();
@@ -155,7 +155,7 @@ public class DokanTests
     }
 
     [Fact]
-    public void ADriveThatSomebodyEjectsIsGone()
+    public void A_drive_that_somebody_ejects_is_gone()
     {
         using DokanDrive drive = new();
         Lose('B');
@@ -164,7 +164,7 @@ public class DokanTests
     }
 
     [Fact]
-    public void ManyProgramsUseItAtOnce()
+    public void Many_programs_use_the_drive_at_once()
     {
         using DokanDrive drive = new();
         Parallel.For(0, 8, i =>
@@ -182,7 +182,7 @@ public class DokanTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void RandomSequencesEndAsMicrosoftDocumentsIt(int seed)
+    public void Random_sequences_end_as_Microsoft_documents_it(int seed)
     {
         using DokanDrive drive = new();
         WindowsModel model = new();
@@ -228,7 +228,10 @@ public class DokanTests
             // Mostly what the name says, or directories would soon have all names.
             bool directory = path.EndsWith("dir", StringComparison.OrdinalIgnoreCase) != (random.Next(50) == 0);
             uint options = (directory ? DirectoryFile : 0) | (random.Next(10) == 0 ? DeleteOnClose : 0);
-            options |= !directory && random.Next(2) == 0 ? NonDirectoryFile : 0;
+            if (!directory && random.Next(2) == 0)
+            {
+                options |= NonDirectoryFile;
+            }
             uint attributes = random.Next(50) == 0 ? 1u : 0x80;
             if (model.Find(path).Parent is { DeletePending: true }
                 || model.Find(path).Node is { DeletePending: true, Handles.Count: 0 })
@@ -326,7 +329,12 @@ public class DokanTests
         }
     }
 
-    private static uint AttributesOf(WindowsModel.Node node) => node.IsDirectory ? 0x10u : node.IsReadOnly ? 1u : 0x80;
+    private static uint AttributesOf(WindowsModel.Node node) => node switch
+    {
+        { IsDirectory: true } => 0x10,
+        { IsReadOnly: true } => 1,
+        _ => 0x80,
+    };
 
     private static void Compare(WindowsModel.Node directory)
     {

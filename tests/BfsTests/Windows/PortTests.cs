@@ -21,7 +21,7 @@ public class PortTests
     /// all these calls.
     /// </summary>
     [Fact]
-    public void CallsOfLinuxAreInOnePlaceThatTheAnalyzerKnows()
+    public void Calls_of_Linux_are_in_one_place_that_the_analyzer_knows()
     {
         const BindingFlags all = BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic;
         foreach ((Assembly assembly, string place) in
@@ -35,7 +35,7 @@ public class PortTests
     }
 
     [Fact]
-    public void ManagedKeysAgreeWithTheSystems()
+    public void Managed_keys_agree_with_the_system_s()
     {
         using ECDsa system = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         using ManagedEcdsa managed = new();
@@ -54,7 +54,7 @@ public class PortTests
     }
 
     [Fact]
-    public void PointsBesideTheCurveAreRefused()
+    public void Points_beside_the_curve_are_refused()
     {
         ECParameters key = ManagedKey.New().Export(withSecret: false);
         key.Q.Y![3] ^= 1;
@@ -65,7 +65,7 @@ public class PortTests
     [Theory]
     [InlineData("127.0.0.1")]
     [InlineData("::1")]
-    public void DatagramsGoAndComeOneByOne(string host)
+    public void Datagrams_go_and_come_one_by_one(string host)
     {
         using UdpSocket one = new(new IPEndPoint(IPAddress.Parse(host), 0), oneByOne: true);
         using UdpSocket batches = new(new IPEndPoint(IPAddress.Parse(host), 0));
@@ -100,7 +100,7 @@ public class PortTests
     }
 
     [Fact]
-    public void ARelayIsAskedToUnmount()
+    public void A_relay_is_asked_to_unmount()
     {
         int pid = Environment.ProcessId;
         List<bool> asked = [];

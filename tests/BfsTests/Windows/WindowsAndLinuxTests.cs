@@ -8,7 +8,7 @@ namespace BfsTests.Windows;
 public class WindowsAndLinuxTests
 {
     [Fact]
-    public void NamesThatDifferInCaseOnlyAreTwoFiles()
+    public void Names_that_differ_in_case_only_are_two_files()
     {
         using WindowsDrive drive = new();
         drive.MakeOnLinux("makefile", "small");
@@ -33,7 +33,7 @@ public class WindowsAndLinuxTests
     [InlineData("한국어 파일")]
     [InlineData("e\u0301 and é are two")]
     [InlineData("👩‍💻🐧")]
-    public void FilesAreTheSameOnBothSystems(string name)
+    public void Files_are_the_same_on_both_systems(string name)
     {
         const string text = "of Windows\r\nof Linux\nof an old Macintosh\r\0";
         const long nanos = 1_700_000_000_123_456_700;
@@ -54,7 +54,7 @@ public class WindowsAndLinuxTests
     }
 
     [Fact]
-    public void TimesAreKeptTo100Nanoseconds()
+    public void Times_are_kept_to_100_nanoseconds()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "text");
@@ -71,7 +71,7 @@ public class WindowsAndLinuxTests
     }
 
     [Fact]
-    public void LinksAreFollowedOnTheDriveAndNothingIsDeletedThroughThem()
+    public void Links_are_followed_on_the_drive_and_nothing_is_deleted_through_them()
     {
         using WindowsDrive drive = new();
         drive.Close(drive.Open("\\real", FileMode.CreateNew, directory: true));
@@ -105,14 +105,14 @@ public class WindowsAndLinuxTests
     }
 
     [Fact]
-    public void RightsAreTheOwnersOnLinux()
+    public void Rights_are_the_owner_s_on_Linux()
     {
         using WindowsDrive drive = new();
         FileHandle script = drive.MakeOnLinux("script", "#!/bin/sh", 0x1ED);
         drive.MakeOnLinux("theirs", "secret", 0x180);
         var theirs = new AttributeChange(SetAttrMask.Uid, 0, 7, 0, 0, 0, 0);
         Assert.Equal(Errno.Ok, drive.OnLinux((f, _) =>
-            f.SetAttrAsync(Fuse.FileSystemFixture.Root, drive.LookupOnLinux("theirs").Handle, theirs)).Error);
+            f.SetAttrAsync(Fuse.LoopMount.Root, drive.LookupOnLinux("theirs").Handle, theirs)).Error);
         Assert.Equal(NtStatus.AccessDenied, drive.TryOpen("\\theirs", access: AccessRights.GenericRead).Status);
         Assert.Equal(NtStatus.Success, drive.TryOpen("\\theirs", access: AccessRights.ReadAttributes).Status);
 

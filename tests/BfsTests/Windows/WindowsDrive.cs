@@ -12,20 +12,19 @@ internal sealed class WindowsDrive : IDisposable
     public const uint User = 1000;
     public const AccessRights ReadWrite = AccessRights.GenericRead | AccessRights.GenericWrite;
 
-    private readonly SnfsdDrive _drive;
-    private readonly FileSystemFixture _here;
-    private readonly FileSystemFixture _there;
+    private readonly TestDrive _drive;
+    private readonly LoopMount _here;
+    private readonly LoopMount _there;
 
-    public WindowsDrive(long sizeBytes = 1L << 30)
+    public WindowsDrive(long sizeBytes = 256 << 20)
     {
-        _drive = new SnfsdDrive(sizeBytes);
-        _here = new FileSystemFixture(service: _drive.As(0));
-        _there = new FileSystemFixture(service: _drive.As(1), attributeMicros: 0);
+        _drive = new TestDrive(sizeBytes) { FollowsWallClock = true };
+        _here = new LoopMount(drive: _drive);
+        _there = new LoopMount(drive: _drive, client: 1, attributeMicros: 0);
         Assert.Equal(Errno.Ok, _here.Wait(_here.Stack.StartAsync()));
         // The root belongs to whoever made the cluster.
         var owner = new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid, 0, User, User, 0, 0, 0);
-        Assert.Equal(Errno.Ok,
-            _there.Wait(_there.Files.SetAttrAsync(FileSystemFixture.Root, FileHandle.Root, owner)).Error);
+        Assert.Equal(Errno.Ok, _there.Wait(_there.Files.SetAttrAsync(LoopMount.Root, FileHandle.Root, owner)).Error);
         Files = new WindowsFileSystem(_here.Files, new Caller(User, User), () => _here.Loop.Now.MonotonicMicros)
         {
             Lost = (name, error) => Lost.Add((name, error)),
@@ -36,7 +35,7 @@ internal sealed class WindowsDrive : IDisposable
 
     public List<(string Name, Errno Error)> Lost { get; } = [];
 
-    public FileSystemFixture Client => _here;
+    public LoopMount Client => _here;
 
     public T Wait<T>(ValueTask<T> call) => _here.Wait(call);
 

@@ -14,7 +14,8 @@ public class WindowsFileSystemTests
     [InlineData(FileMode.Open, NtStatus.ObjectNameNotFound, NtStatus.Success, "old")]
     [InlineData(FileMode.OpenOrCreate, NtStatus.Success, NtStatus.Success, "old")]
     [InlineData(FileMode.Truncate, NtStatus.ObjectNameNotFound, NtStatus.Success, "")]
-    internal void Dispositions(FileMode mode, NtStatus whenMissing, NtStatus whenThere, string content)
+    internal void Each_disposition_opens_creates_or_empties_as_documented(FileMode mode, NtStatus whenMissing, NtStatus whenThere,
+        string content)
     {
         using WindowsDrive drive = new();
         Opening missing = drive.TryOpen("\\new", mode);
@@ -30,7 +31,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void DirectoriesAndFilesAreNotTakenForEachOther()
+    public void Directories_and_files_are_not_taken_for_each_other()
     {
         using WindowsDrive drive = new();
         drive.Close(drive.Open("\\d", FileMode.CreateNew, directory: true));
@@ -47,7 +48,7 @@ public class WindowsFileSystemTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void FlushingReportsALostChangeOnce(bool directory)
+    public void Flushing_reports_a_lost_change_once(bool directory)
     {
         using WindowsDrive drive = new();
         OpenedFile file = drive.Open("\\new", FileMode.CreateNew, directory: directory);
@@ -57,7 +58,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void CaseIsKeptAndDoesNotMatter()
+    public void Case_is_kept_and_does_not_matter()
     {
         using WindowsDrive drive = new();
         drive.Close(drive.Open("\\Größe", FileMode.CreateNew, directory: true));
@@ -73,7 +74,7 @@ public class WindowsFileSystemTests
 
     /// <summary>Each name that is not there could be there in another spelling.</summary>
     [Fact]
-    public void MakingManyFilesListsTheirDirectorySeldom()
+    public void Making_many_files_lists_their_directory_seldom()
     {
         using WindowsDrive drive = new();
         for (int i = 0; i < 500; i++)
@@ -87,7 +88,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void DeletingTakesEffectWhenTheHandleIsClosed()
+    public void Deleting_takes_effect_when_the_handle_is_closed()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "text");
@@ -109,7 +110,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void NothingElseIsDeletedThanWhatWasOpened()
+    public void Only_the_file_that_was_opened_is_deleted()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "old");
@@ -123,7 +124,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void AFileThatLinuxHasReplacedStaysUsableAndItsNameIsLeftAlone()
+    public void A_file_that_Linux_has_replaced_stays_usable_and_its_name_is_left_alone()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "old");
@@ -143,7 +144,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void ConcurrentAppendsDoNotOverwriteEachOther()
+    public void Concurrent_appends_do_not_overwrite_each_other()
     {
         using WindowsDrive drive = new();
         drive.MakeOnLinux("log", "");
@@ -163,7 +164,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void WhatCannotBeDeletedSaysSoBefore()
+    public void An_impossible_deletion_is_refused_in_advance()
     {
         using WindowsDrive drive = new();
         drive.Close(drive.Open("\\d", FileMode.CreateNew, directory: true));
@@ -176,7 +177,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void ReadOnlyFilesAreNeitherWrittenNorDeletedNorReplaced()
+    public void Read_only_files_are_neither_written_nor_deleted_nor_replaced()
     {
         using WindowsDrive drive = new();
         Opening made = drive.TryOpen("\\f", FileMode.CreateNew, attributes: System.IO.FileAttributes.ReadOnly);
@@ -203,7 +204,7 @@ public class WindowsFileSystemTests
 
     /// <summary>learn.microsoft.com, "MoveFileExW function", MOVEFILE_REPLACE_EXISTING.</summary>
     [Fact]
-    public void RenamingReplacesOnlyWhenAsked()
+    public void Renaming_replaces_only_when_asked()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "a");
@@ -224,7 +225,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void WhatWasRenamedIsDeletedByItsNewName()
+    public void A_renamed_file_is_deleted_by_its_new_name()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "");
@@ -237,7 +238,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void PagesNeverMakeAFileLongerAndAppendingFindsItsEnd()
+    public void Pages_never_make_a_file_longer_and_appending_finds_its_end()
     {
         using WindowsDrive drive = new();
         drive.Write("\\a", "0123456789");
@@ -257,7 +258,7 @@ public class WindowsFileSystemTests
 
     /// <summary>A program that only writes and closes would never hear of it.</summary>
     [Fact]
-    public void AFullDiskIsToldToWhoWrites()
+    public void A_full_disk_is_reported_to_the_writer()
     {
         using WindowsDrive drive = new(sizeBytes: 64 << 20);
         OpenedFile file = drive.Open("\\large", FileMode.Create);
@@ -276,7 +277,7 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
-    public void EveryErrorHasAStatus()
+    public void Every_error_has_a_status()
     {
         foreach (Errno error in Enum.GetValues<Errno>())
         {

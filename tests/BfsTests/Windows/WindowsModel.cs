@@ -77,11 +77,15 @@ internal sealed class WindowsModel
         if (status == NtStatus.Success)
         {
             // [MS-FSA] 2.1.5.1, phase 1: a directory is created or opened, never overwritten.
-            status = parent is null ? NtStatus.ObjectPathNotFound
-                : directory && empties ? NtStatus.InvalidParameter
-                : node is null ? CheckNew(disposition, deleteOnClose && readOnly)
-                : node.IsDirectory && (options & NonDirectoryFile) != 0 ? NtStatus.FileIsADirectory
-                : CheckExisting(node, wanted, disposition, directory, empties);
+            status = node switch
+            {
+                _ when parent is null => NtStatus.ObjectPathNotFound,
+                _ when directory && empties => NtStatus.InvalidParameter,
+                null when disposition is Disposition.Open or Disposition.Overwrite => NtStatus.ObjectNameNotFound,
+                null => deleteOnClose && readOnly ? NtStatus.CannotDelete : NtStatus.Success,
+                { IsDirectory: true } when (options & NonDirectoryFile) != 0 => NtStatus.FileIsADirectory,
+                _ => CheckExisting(node, wanted, disposition, directory, empties),
+            };
         }
         if (status != NtStatus.Success)
         {
@@ -123,23 +127,17 @@ internal sealed class WindowsModel
                 || (one.Deletes && (other.Share & 4) == 0));
     }
 
-    /// <summary>
-    /// "NtCreateFile function", CreateDisposition; [MS-FSA] 2.1.5.1.1: what is read-only cannot be deleted on closing.
-    /// </summary>
-    private static NtStatus CheckNew(Disposition disposition, bool deletesReadOnly) =>
-        disposition is Disposition.Open or Disposition.Overwrite ? NtStatus.ObjectNameNotFound
-        : deletesReadOnly ? NtStatus.CannotDelete
-        : NtStatus.Success;
-
     /// <summary>[MS-FSA] 2.1.5.1.2: opening what exists.</summary>
     private static NtStatus CheckExisting(Node node, Handle wanted, Disposition disposition, bool directory,
-        bool empties) =>
-        disposition == Disposition.Create ? NtStatus.ObjectNameCollision
-        : node.IsDirectory ? (empties ? NtStatus.FileIsADirectory : NtStatus.Success)
-        : directory ? NtStatus.NotADirectory
-        : node.IsReadOnly && (wanted.Writes || empties) ? NtStatus.AccessDenied
-        : node.IsReadOnly && wanted.DeleteOnClose ? NtStatus.CannotDelete
-        : NtStatus.Success;
+        bool empties) => node switch
+        {
+            _ when disposition == Disposition.Create => NtStatus.ObjectNameCollision,
+            { IsDirectory: true } => empties ? NtStatus.FileIsADirectory : NtStatus.Success,
+            _ when directory => NtStatus.NotADirectory,
+            { IsReadOnly: true } when wanted.Writes || empties => NtStatus.AccessDenied,
+            { IsReadOnly: true } when wanted.DeleteOnClose => NtStatus.CannotDelete,
+            _ => NtStatus.Success,
+        };
 
     /// <summary>"WriteFile function": beyond the end, the gap reads as zeros.</summary>
     public static void Write(Handle handle, long offset, byte[] data, bool paging)
@@ -154,7 +152,10 @@ internal sealed class WindowsModel
             Array.Resize(ref all, Math.Max(all.Length, (int)at + length));
             data.AsSpan(0, length).CopyTo(all.AsSpan((int)at));
             file.Data = all;
-            file.Written = (paging ? file.Handles.Any(h => h.HasSetTime) : handle.HasSetTime) ? file.Written : null;
+            if (!(paging ? file.Handles.Any(h => h.HasSetTime) : handle.HasSetTime))
+            {
+                file.Written = null;
+            }
         }
     }
 
@@ -168,17 +169,25 @@ internal sealed class WindowsModel
         byte[] data = handle.Node.Data;
         Array.Resize(ref data, bytes);
         handle.Node.Data = data;
-        handle.Node.Written = handle.HasSetTime ? handle.Node.Written : null;
+        if (!handle.HasSetTime)
+        {
+            handle.Node.Written = null;
+        }
     }
 
     /// <summary>[MS-FSA] 2.1.5.15.3, FileDispositionInformation.</summary>
     public static NtStatus SetDelete(Handle handle, bool pending)
     {
-        NtStatus status = !pending ? NtStatus.Success
-            : handle.Node.IsReadOnly ? NtStatus.CannotDelete
-            : handle.Node.Children.Count > 0 ? NtStatus.DirectoryNotEmpty
-            : NtStatus.Success;
-        handle.Node.DeletePending = status == NtStatus.Success ? pending : handle.Node.DeletePending;
+        NtStatus status = handle.Node switch
+        {
+            { IsReadOnly: true } when pending => NtStatus.CannotDelete,
+            { Children.Count: > 0 } when pending => NtStatus.DirectoryNotEmpty,
+            _ => NtStatus.Success,
+        };
+        if (status == NtStatus.Success)
+        {
+            handle.Node.DeletePending = pending;
+        }
         return status;
     }
 

@@ -15,7 +15,7 @@ public class WindowsNameTests
     [InlineData("end.", "end\uF02E")]
     [InlineData("end ", "end\uF020")]
     [InlineData("two\nlines", "two\uF00Alines")]
-    public void IsShownAs(string onDrive, string onWindows)
+    public void A_name_is_escaped_for_Windows(string onDrive, string onWindows)
     {
         Assert.Equal(onWindows, WindowsName.FromBytes(Encoding.UTF8.GetBytes(onDrive)));
         Assert.Equal(onDrive, Encoding.UTF8.GetString(WindowsName.ToBytes(onWindows)!));
@@ -28,13 +28,13 @@ public class WindowsNameTests
     [InlineData("end.")]
     [InlineData("\uF02E")]
     [InlineData("\uF02E\uF02E")]
-    public void IsNoName(string name) => Assert.Null(WindowsName.ToBytes(name));
+    public void An_invalid_name_is_refused(string name) => Assert.Null(WindowsName.ToBytes(name));
 
     [Fact]
-    public void HalfAPairIsNoCharacter() => Assert.Null(WindowsName.ToBytes("a\uD83D"));
+    public void Half_a_pair_is_no_character() => Assert.Null(WindowsName.ToBytes("a\uD83D"));
 
     [Fact]
-    public void AnyBytesComeBack()
+    public void Any_bytes_survive_the_round_trip()
     {
         Random random = new(1);
         byte[][] pieces =
@@ -73,6 +73,6 @@ public class WindowsNameTests
     [InlineData("readme\"*", "readme.md", true)]
     [InlineData("readme\"*", "readme2", false)]
     [InlineData("*a*a*a*a*a*a*a*a*a*b", "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", false)]
-    public void FitsPattern(string pattern, string name, bool fits) =>
+    public void A_name_is_matched_against_a_pattern(string pattern, string name, bool fits) =>
         Assert.Equal(fits, WindowsPattern.Matches(pattern, name));
 }

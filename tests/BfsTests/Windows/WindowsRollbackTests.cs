@@ -7,7 +7,7 @@ namespace BfsTests.Windows;
 /// <summary>A drive on Windows that stays mounted while all replicas lose power.</summary>
 public sealed class WindowsRollbackTests : IDisposable
 {
-    private readonly VolatileDrive _drive = new();
+    private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true };
     private WindowsFileSystem _files = null!;
 
     public void Dispose() => _drive.Dispose();
@@ -15,9 +15,9 @@ public sealed class WindowsRollbackTests : IDisposable
     /// <summary>An empty file named "File" is on the disks.</summary>
     private void Start(bool delegates)
     {
-        VolatileMount mount = new(_drive, delegates);
+        TimedMount mount = new(_drive, delegates);
         mount.WarmUp();
-        _files = new WindowsFileSystem(mount.Files, FileSystemFixture.Root, () => _drive.ClockNanos / 1000);
+        _files = new WindowsFileSystem(mount.Files, LoopMount.Root, () => _drive.ClockNanos / 1000);
         Assert.Equal(BfsCore.FileProtocol.Errno.Ok, mount.Fsync(mount.Create("File")));
     }
 
@@ -44,7 +44,7 @@ public sealed class WindowsRollbackTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void WritesLengthsAndRenamesThroughAWriteThroughHandleSurvive(bool delegates)
+    public void Writes_lengths_and_renames_through_a_write_through_handle_survive(bool delegates)
     {
         Start(delegates);
         OpenedFile file = Open("\\File", CreateOptions.WriteThrough).File!;
@@ -62,7 +62,7 @@ public sealed class WindowsRollbackTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void ALostWriteFailsTheNextFlushAndTheNextWriteThrough(bool delegates)
+    public void A_lost_write_fails_the_next_flush_and_the_next_write_through(bool delegates)
     {
         Start(delegates);
         OpenedFile file = Open("\\File").File!, through = Open("\\File", CreateOptions.WriteThrough).File!;
@@ -77,7 +77,7 @@ public sealed class WindowsRollbackTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void ANameWhoseRenameWasUndoneIsFoundInAnyCase(bool delegates)
+    public void A_name_whose_rename_was_undone_is_found_in_any_case(bool delegates)
     {
         Start(delegates);
         Assert.Equal(NtStatus.Success, _drive.Wait(_files.MoveAsync(Open("\\FILE").File!, "\\moved", false)));

@@ -5,18 +5,15 @@ using BfsCore.Messages;
 
 namespace BfsTests;
 
-internal delegate int Executor(ReadOnlySpan<byte> operation, Span<byte> result);
-
 /// <summary>
-/// Executes operations in this process, some turns of the loop after they were submitted, so that many are in flight.
+/// Has a client execute operations some turns of the loop after they were submitted, so that many are in flight.
 /// While <see cref="Held"/>, the test decides what completes.
 /// </summary>
-internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 64, int turns = 2,
+internal sealed class TestInvoker(EventLoop loop, DriveClient client, int slots = 64, int turns = 2,
     long timeoutMicros = 0, Func<long>? clock = null)
     : SlotInvoker(clock ?? (() => loop.Now.MonotonicMicros), loop.AddTimer, timeoutMicros)
 {
     private readonly EventLoop _loop = loop;
-    private readonly byte[] _result = new byte[Limits.MaxResultBytes];
     private int _busy;
 
     public bool Held { get; set; }
@@ -64,7 +61,10 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
         _busy++;
         MaxBusy = Math.Max(MaxBusy, _busy);
         Submitted.Add(((FileOp)operation[0], kind == RequestKind.ReadOnly));
-        Durable = kind == RequestKind.Durable ? Submitted.Count : Durable;
+        if (kind == RequestKind.Durable)
+        {
+            Durable = Submitted.Count;
+        }
         byte[] copy = operation.ToArray();
         if (Held)
         {
@@ -85,13 +85,8 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
     {
         (byte[] operation, long tag) = Pending[index];
         Pending.RemoveAt(index);
-        byte[] result = new byte[_result.Length];
-        int length = execute(operation, result);
-        return () =>
-        {
-            _busy--;
-            Complete(tag, result.AsSpan(0, length));
-        };
+        byte[] result = client.Execute(operation);
+        return () => Finish(tag, result);
     }
 
     /// <summary>Executes the two operations that are held.</summary>
@@ -119,7 +114,7 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
     {
         if (turnsLeft == 0)
         {
-            Finish(operation, tag);
+            Finish(tag, client.Execute(operation));
         }
         else
         {
@@ -127,10 +122,9 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
         }
     }
 
-    private void Finish(byte[] operation, long tag)
+    private void Finish(long tag, byte[] result)
     {
-        int length = execute(operation, _result);
         _busy--;
-        Complete(tag, _result.AsSpan(0, length));
+        Complete(tag, result);
     }
 }

@@ -210,12 +210,17 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     private static string? WhyVisible(FileWrite write, FileRead read, int record)
     {
         bool isSynced = write.SyncedMicros < read.BeganMicros;
-        return write.SyncedMicros < read.By.BeganMicros ? "after close and open"
-            : read.TrustsPages && write.By?.Mount == read.By.Mount && read.BeganMicros < write.HiddenUntilMicros ? null
-            : write.EndedMicros >= read.BeganMicros || (!isSynced && (write.MayBeCancelled || write.By!.MayFail)) ? null
-            : write.Under is not null && read.Under is { MayBeLost: false } held && held.Covers(record) ? "under a lock"
-            : write.By!.Mount == read.By.Mount ? "on the writer's mount"
-            : null;
+        return write switch
+        {
+            _ when write.SyncedMicros < read.By.BeganMicros => "after close and open",
+            _ when read.TrustsPages && write.By?.Mount == read.By.Mount && read.BeganMicros < write.HiddenUntilMicros =>
+                null,
+            _ when write.EndedMicros >= read.BeganMicros => null,
+            _ when !isSynced && (write.MayBeCancelled || write.By!.MayFail) => null,
+            { Under: not null } when read.Under is { MayBeLost: false } held && held.Covers(record) => "under a lock",
+            _ when write.By!.Mount == read.By.Mount => "on the writer's mount",
+            _ => null,
+        };
     }
 }
 

@@ -52,12 +52,18 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
     {
         Inode inode = file.Inode;
         using KernelLock locked = await inode.Lock.LockAsync();
-        offset = file.Flags.HasFlag(OpenFlags.Append) ? inode.Size : offset;
+        if (file.Flags.HasFlag(OpenFlags.Append))
+        {
+            offset = inode.Size;
+        }
         Errno status = file.BypassesPages
             ? await WriteDirectlyAsync(thread, file, offset, data) : await WritePageAsync(thread, file, offset, data);
         await scheduler.PreemptAsync();
         inodes.Invalidate(inode, Stale.Size | Stale.Times);
-        inode.Size = status == Errno.Ok ? Math.Max(inode.Size, offset + data.Length) : inode.Size;
+        if (status == Errno.Ok)
+        {
+            inode.Size = Math.Max(inode.Size, offset + data.Length);
+        }
         inode.IsSizeUnstable = false;
         return status;
     }

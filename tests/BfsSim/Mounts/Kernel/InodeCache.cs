@@ -67,7 +67,10 @@ internal sealed class InodeCache
         Pin(thread, inode);
         inode.Lookups++;
         await ChangeAsync(inode, entry.Attr, Deadline(entry.AttrValid, entry.AttrValidNanos), asked);
-        inode.Stale |= mayBeOutdated ? Stale.All : Stale.None;
+        if (mayBeOutdated)
+        {
+            inode.Stale |= Stale.All;
+        }
         return inode;
     }
 
@@ -120,7 +123,10 @@ internal sealed class InodeCache
             return;
         }
         _inodes.Remove(inode.Node);
-        _evictions += inode.Attributes.Nlink > 0 ? 1 : 0;
+        if (inode.Attributes.Nlink > 0)
+        {
+            _evictions++;
+        }
         PruneChildren(inode);
         _connection.Post(FuseOpcode.Forget, inode.Node, Bytes(inode.Lookups));
     }

@@ -196,7 +196,10 @@ internal sealed class PageCache(Scheduler scheduler, FuseConnection connection, 
         };
         connection.Post(FuseOpcode.Write, inode.Node, [.. Bytes(write), .. page.Data.AsSpan(0, count)], ended: reply =>
         {
-            inode.WritebackError = reply.Failed ? Errno.EIO : inode.WritebackError;
+            if (reply.Failed)
+            {
+                inode.WritebackError = Errno.EIO;
+            }
             inode.Stale |= Stale.Times;
             inode.Writebacks.Remove(page.Index);
             inode.Changed.WakeAll();

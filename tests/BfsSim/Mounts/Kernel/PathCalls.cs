@@ -258,7 +258,10 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
             return false;
         }
         Errno error = await inodes.CheckRightsAsync(thread, from.Directory);
-        error = error != Errno.Ok ? error : await inodes.CheckRightsAsync(thread, to.Directory);
+        if (error == Errno.Ok)
+        {
+            error = await inodes.CheckRightsAsync(thread, to.Directory);
+        }
         if (error != Errno.Ok)
         {
             return error;

@@ -4,24 +4,21 @@ using BfsCore.Hosting;
 
 namespace BfsTests.Fuse;
 
-/// <summary>
-/// A remote file system over a drive in memory, or over the service that the test gives, driven by the test on its own
-/// thread.
-/// </summary>
-internal sealed class FileSystemFixture : IDisposable
+/// <summary>A mount without a lease, on an event loop that the test runs on its own thread.</summary>
+internal sealed class LoopMount : IDisposable
 {
     public static readonly Caller Root = new(0, 0);
 
-    private readonly SynchronizationContext? _context = SynchronizationContext.Current;
+    private readonly bool _ownsDrive;
 
-    public FileSystemFixture(bool strict = false, int slots = 64, long attributeMicros = 1_000_000,
-        long timeoutMicros = 0,
-        Executor? service = null, Func<long>? clock = null, bool timers = true, long? maxDataBytes = null,
-        int maxInodes = 1 << 17)
+    /// <param name="drive">Null: it has one of its own.</param>
+    public LoopMount(bool strict = false, int slots = 64, long attributeMicros = 1_000_000, long timeoutMicros = 0,
+        TestDrive? drive = null, int client = 0, Func<long>? clock = null, bool timers = true,
+        long? maxDataBytes = null, int maxInodes = 1 << 17)
     {
-        // As on a relay's thread: continuations run where the operation completes.
-        SynchronizationContext.SetSynchronizationContext(null);
-        Invoker = new TestInvoker(Loop, service ?? Drive.Execute, slots, turns: 2, timeoutMicros, clock);
+        (Drive, _ownsDrive) = (drive ?? new TestDrive(TestDrive.SmallBytes), drive is null);
+        Client = Drive[client];
+        Invoker = new TestInvoker(Loop, Client, slots, turns: 2, timeoutMicros, clock);
         clock ??= () => Loop.Now.MonotonicMicros;
         MountStackOptions options = new(attributeMicros, strict, Root)
         {
@@ -33,7 +30,6 @@ internal sealed class FileSystemFixture : IDisposable
         Stack = new MountStack(Invoker, options, clock,
             (time, action) =>
             {
-                TimersAsked.Add(time);
                 Timers.Add((time, action));
                 if (timers)
                 {
@@ -44,13 +40,11 @@ internal sealed class FileSystemFixture : IDisposable
 
     public EventLoop Loop { get; } = new();
 
-    /// <summary>After what times the file system wanted to be called, in the order in which it asked.</summary>
-    public List<TimeSpan> TimersAsked { get; } = [];
-
-    /// <summary>The same with what it wanted to do.</summary>
+    /// <summary>The timers that the mount has set, in that order.</summary>
     public List<(TimeSpan Time, Action Action)> Timers { get; } = [];
 
-    public MemoryDrive Drive { get; } = new();
+    public TestDrive Drive { get; }
+    public DriveClient Client { get; }
     public TestInvoker Invoker { get; }
     public MountStack Stack { get; }
     public FileOperations Files => Stack.Files;
@@ -65,17 +59,24 @@ internal sealed class FileSystemFixture : IDisposable
 
     public T Wait<T>(Task<T> task)
     {
-        while (!task.IsCompleted)
-        {
-            Loop.RunOnce();
-        }
+        RunUntil(() => task.IsCompleted);
         return task.GetAwaiter().GetResult();
     }
 
+    /// <summary>Runs the loop until a condition holds.</summary>
+    public void RunUntil(Func<bool> condition)
+    {
+        while (!condition())
+        {
+            Loop.RunOnce();
+        }
+    }
+
+    /// <summary>Runs the loop until no operation is in flight.</summary>
+    public void Settle() => RunUntil(() => Invoker.Outstanding == 0);
+
     public OpenFile Create(string name, OpenMode mode = OpenMode.ReadWrite)
     {
-        // As on a relay's thread: continuations run where the operation completes.
-        SynchronizationContext.SetSynchronizationContext(null);
         Outcome<OpenFile> outcome =
             Wait(Files.CreateAsync(Root, FileHandle.Root, System.Text.Encoding.UTF8.GetBytes(name), 0x1A4, mode));
         Assert.Equal(Errno.Ok, outcome.Error);
@@ -85,6 +86,9 @@ internal sealed class FileSystemFixture : IDisposable
     public void Dispose()
     {
         Loop.Dispose();
-        SynchronizationContext.SetSynchronizationContext(_context);
+        if (_ownsDrive)
+        {
+            Drive.Dispose();
+        }
     }
 }

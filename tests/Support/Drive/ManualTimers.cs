@@ -1,4 +1,4 @@
-namespace BfsTests.Fuse;
+namespace BfsTests;
 
 /// <summary>Actions that are to run when a time has passed: when the test says so.</summary>
 internal sealed class ManualTimers(Func<long> nowNanos)

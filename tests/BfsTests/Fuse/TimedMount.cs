@@ -6,17 +6,29 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 
-/// <summary>System calls on a mount of a <see cref="VolatileDrive"/>.</summary>
-internal sealed class VolatileMount
+/// <summary>System calls on a mount that is put together as by a relay, in its drive's virtual time.</summary>
+internal sealed class TimedMount
 {
-    private static readonly Caller s_root = FileSystemFixture.Root;
+    private static readonly Caller s_root = LoopMount.Root;
 
-    private readonly VolatileDrive _drive;
+    private readonly TestDrive _drive;
 
-    public VolatileMount(VolatileDrive drive, bool delegates, string? snapshot = null)
+    /// <param name="delegates">False: as with <c>-o sync</c>.</param>
+    public TimedMount(TestDrive drive, bool delegates, string? snapshot = null)
     {
         _drive = drive;
-        Stack = drive.Mount(delegates, Log, snapshot);
+        DriveClient client = drive.Connect();
+        MountStackOptions options = new(1_000_000, Strict: false, s_root)
+        {
+            Lease = client,
+            UsesDelegation = delegates,
+            Rollbacks = client.Rollbacks,
+            Snapshot = snapshot,
+            HasVersion8 = () => drive.Version >= 8,
+            CarriesBulk = () => drive.CarriesBulk,
+        };
+        Stack = new MountStack(client, options, drive.NowMicros, drive.Timers.After, Log.Add);
+        Assert.Equal(Errno.Ok, drive.Wait(Stack.StartAsync()));
     }
 
     public TestLog Log { get; } = new();
@@ -60,10 +72,7 @@ internal sealed class VolatileMount
     public Errno Write(OpenFile file, ulong offset, string text)
     {
         Errno status = _drive.Wait(Files.WriteAsync(file, offset, Bytes(text), keepSetId: false));
-        for (int i = 0; i < 15; i++)
-        {
-            _drive.Pass(TimeSpan.FromMilliseconds(10));
-        }
+        _drive.Idle(0.15);
         return status;
     }
 

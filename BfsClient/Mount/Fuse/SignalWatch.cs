@@ -1,9 +1,14 @@
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
-// Signals for programs that wait for a reply.
-internal sealed partial class FuseSession
+/// <summary>Ends the requests of programs that get a signal while they wait for a reply.</summary>
+/// <param name="isKilled">Whether a thread is about to die of a signal.</param>
+/// <param name="isSignalled">Whether a thread has got a signal.</param>
+/// <param name="later">Runs an action after about a second.</param>
+internal sealed class SignalWatch(FileOperations files, RequestTable requests, Func<uint, bool> isKilled,
+    Func<uint, bool> isSignalled, Action<Action> later)
 {
     private bool _isSignalPollArmed;
 
@@ -11,10 +16,16 @@ internal sealed partial class FuseSession
     /// Over io_uring the kernel sends no INTERRUPT for a signal that precedes the request's arrival
     /// (fuse_uring_prepare_send), and a later INTERRUPT may overtake the request.
     /// </summary>
-    private bool _missesSignals;
+    public bool MissesSignals { get; set; }
 
-    /// <summary>Whether a thread that waits for a reply has got a signal.</summary>
-    public Func<uint, bool> IsSignalled { get; init; } = _ => false;
+    public void NoteArrival(FuseRequest request)
+    {
+        request.MayBeSignalled = MissesSignals;
+        if (MissesSignals)
+        {
+            ArmSignalPoll();
+        }
+    }
 
     /// <summary>
     /// A waiting caller got a signal. Programs do not expect a timer or SIGCHLD to interrupt file calls, so a request
@@ -22,10 +33,10 @@ internal sealed partial class FuseSession
     /// polled. A wait for a lock ends by itself at a signal; it is abandoned only if it is still there at the next
     /// poll, as when the replicas do not answer.
     /// </summary>
-    private void Interrupt(ref FuseReader reader)
+    public void Interrupt(ref FuseReader reader)
     {
         FuseInterruptIn interrupt = reader.Take<FuseInterruptIn>();
-        if (!reader.Ok || !_active.TryGetValue(interrupt.Unique, out FuseRequest? request))
+        if (!reader.Ok || requests.Find(interrupt.Unique) is not { } request)
         {
             return;
         }
@@ -36,18 +47,17 @@ internal sealed partial class FuseSession
     private void AbandonSignalled(bool isOverdue)
     {
         bool waiting = false;
-        FuseRequest[] signalled = [.. _active.Values.Where(r => r is { Signalled: true, Abandoned: false })];
+        FuseRequest[] signalled = [.. requests.All.Where(r => r is { Signalled: true, Abandoned: false })];
         foreach (FuseRequest request in signalled)
         {
-            if (!(isOverdue && request.EndsWithSignal) && !_isKilled(request.Caller.Pid))
+            if (!(isOverdue && request.EndsWithSignal) && !isKilled(request.Caller.Pid))
             {
                 waiting = true;
                 continue;
             }
-            request.Abandoned = true;
-            SendHeader(request, Errno.EINTR);
+            requests.Abandon(request, Errno.EINTR);
             // Cancels operations that were not sent yet.
-            _files.Interrupt(request);
+            files.Interrupt(request);
         }
         if (waiting)
         {
@@ -60,17 +70,17 @@ internal sealed partial class FuseSession
         if (!_isSignalPollArmed)
         {
             _isSignalPollArmed = true;
-            _later(PollSignals);
+            later(PollSignals);
         }
     }
 
     private void PollSignals()
     {
         _isSignalPollArmed = false;
-        foreach (FuseRequest request in _active.Values.Where(r => r.MayBeSignalled))
+        foreach (FuseRequest request in requests.All.Where(r => r.MayBeSignalled))
         {
             request.MayBeSignalled = false;
-            request.Signalled |= IsSignalled(request.Caller.Pid);
+            request.Signalled |= isSignalled(request.Caller.Pid);
         }
         AbandonSignalled(isOverdue: true);
     }

@@ -5,13 +5,12 @@ using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
-using BfsTests.Snfsd;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;
 
 /// <summary>A FUSE session with a lease on the real file service, and another client that changes the drive.</summary>
-internal sealed class CachingMount : IDisposable
+internal sealed class KernelMount : IDisposable
 {
     public const ulong Root = 1;
     public const uint WriteOnly = 1;
@@ -19,15 +18,15 @@ internal sealed class CachingMount : IDisposable
 
     private readonly List<Action> _later = [];
 
-    public CachingMount(bool delegates = false)
+    public KernelMount(bool delegates = false)
     {
-        MountStackOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
+        MountStackOptions options = new(1_000_000, Strict: false, LoopMount.Root)
         {
-            Lease = Service,
+            Lease = Drive.Own,
             HasDelegation = () => delegates,
         };
-        Stack = new MountStack(Service, options, () => 0, (_, _) => { }, Log.Add);
-        Kernel = new TestKernel(Files, () => Service.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add)
+        Stack = new MountStack(Drive.Own, options, () => 0, (_, _) => { }, Log.Add);
+        Kernel = new TestKernel(Files, () => Drive.Own.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add)
         {
             InvalidatePages = (_, leastSize) =>
             {
@@ -35,10 +34,9 @@ internal sealed class CachingMount : IDisposable
                 return Invalidating?.WaitAsync() ?? default;
             },
         };
-        Service.Executing = () => Operations++;
     }
 
-    public LeasingService Service { get; } = new();
+    public TestDrive Drive { get; } = TestDrive.Started(stepNanos: 1);
 
     public TestLog Log { get; } = new();
 
@@ -48,8 +46,8 @@ internal sealed class CachingMount : IDisposable
 
     public TestKernel Kernel { get; }
 
-    /// <summary>Of this mount.</summary>
-    public int Operations { get; set; }
+    /// <summary>The operations that this mount has sent.</summary>
+    public List<FileOp> Operations => Drive.Own.Log;
 
     /// <summary>For each invalidation of pages, the size that the file was extended to.</summary>
     public List<ulong> Invalidations { get; } = [];
@@ -57,7 +55,7 @@ internal sealed class CachingMount : IDisposable
     /// <summary>If set, invalidations end when it comes.</summary>
     public Latch? Invalidating { get; set; }
 
-    public void Dispose() => Service.Dispose();
+    public void Dispose() => Drive.Dispose();
 
     public void PassSeconds(int seconds)
     {
@@ -117,42 +115,29 @@ internal sealed class CachingMount : IDisposable
 
     public ulong MakeElsewhere(ulong directory, string name, string content = "")
     {
-        ulong file = Made(Elsewhere(FileOp.Create, directory, name, [0xa4, 1, 0, 0, 0]).AsSpan(1));
+        ulong file = Drive.Other.HandleFrom(Ops.Create(FileHandle.Unpack(directory), name)).Packed;
         WriteElsewhere(file, 0, content);
         return file;
     }
 
     public ulong MakeDirectoryElsewhere(ulong directory, string name) =>
-        Made(Elsewhere(FileOp.Mkdir, directory, name, [0xed, 1, 0, 0]));
+        Drive.Other.HandleFrom(Ops.Mkdir(FileHandle.Unpack(directory), name)).Packed;
 
     public ulong MakeLinkElsewhere(ulong directory, string name, string target) =>
-        Made(Elsewhere(FileOp.Symlink, directory, name, WireName(target)));
+        new WireReader(Elsewhere(FileOp.Symlink, directory, name, Ops.Name(target))).Handle().Packed;
 
     public void RenameElsewhere(ulong directory, string name, string newName) =>
-        Elsewhere(FileOp.Rename, directory, name, [.. Bytes(directory), .. WireName(newName), 0, 0, 0, 0, 0, 0]);
+        Elsewhere(FileOp.Rename, directory, name, [.. Bytes(directory), .. Ops.Name(newName), 0, 0, 0, 0, 0, 0]);
 
     public void LinkElsewhere(ulong file, ulong directory, string name) =>
-        Elsewhere(FileOp.Link, file, name: null, [.. Bytes(directory), .. WireName(name)]);
+        Drive.Other.Succeed(Ops.Link(FileHandle.Unpack(file), FileHandle.Unpack(directory), name));
 
     public void RemoveDirectoryElsewhere(ulong directory, string name) =>
         Elsewhere(FileOp.Rmdir, directory, name, [0, 0]);
 
     public void WriteElsewhere(ulong file, ulong offset, string text) =>
-        Elsewhere(FileOp.Write, file, name: null, [.. Bytes(offset), 0, .. Encoding.UTF8.GetBytes(text)]);
+        Drive.Other.Succeed(Ops.Write(FileHandle.Unpack(file), offset, Encoding.UTF8.GetBytes(text)));
 
-    private static byte[] WireName(string name) => [.. Bytes((ushort)name.Length), .. Encoding.UTF8.GetBytes(name)];
-
-    private static ulong Made(ReadOnlySpan<byte> body) => new WireReader(body).Handle().Packed;
-
-    private byte[] Elsewhere(FileOp op, ulong node, string? name, byte[] rest)
-    {
-        byte[] result = Service.Execute(TestVolume.Operation(op, (ref WireWriter w) =>
-        {
-            w.Handle(FileHandle.Unpack(node));
-            w.Bytes(name is null ? [] : WireName(name));
-            w.Bytes(rest);
-        }), own: false);
-        Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(result));
-        return result[sizeof(int)..];
-    }
+    private byte[] Elsewhere(FileOp op, ulong directory, string name, byte[] rest) =>
+        Drive.Other.Succeed(Ops.On(op, FileHandle.Unpack(directory), [.. Ops.Name(name), .. rest]));
 }

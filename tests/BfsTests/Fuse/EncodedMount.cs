@@ -9,42 +9,50 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// What a mount knows, asked with operations as the replicas take them, and answering as they do: so the two can be
-/// compared byte for byte.
+/// A mount that takes encoded operations and encodes its results, so that these can be compared with the drive's byte
+/// for byte.
 /// </summary>
-internal sealed class DriveInBytes : IInvoker
+internal sealed class EncodedMount 
 {
     private readonly Dictionary<ulong, int> _writing = [];
-    private readonly LeasingService _service;
+    private readonly byte[] _body = new byte[Limits.MaxResultBytes];
+    private readonly TestDrive _drive;
 
-    /// <param name="timers">With them the mount requests the delegation, and predicts results.</param>
+    /// <param name="delegates">The mount requests the delegation, and predicts results.</param>
     /// <param name="uid">Of the mount itself.</param>
-    public DriveInBytes(LeasingService service, int maxInodes = 1 << 17, ManualTimers? timers = null, uint uid = 0)
+    public EncodedMount(TestDrive drive, int maxInodes = 1 << 17, bool delegates = false, uint uid = 0)
     {
-        _service = service;
+        _drive = drive;
         MountStackOptions options = new(AttributeMicros: 0, Strict: false, new Caller(uid, uid))
         {
-            Lease = service,
-            UsesDelegation = timers is not null,
-            Rights = service.Rights,
+            Lease = drive.Own,
+            UsesDelegation = delegates,
+            Rights = drive.Own.Rights,
             MaxInodes = maxInodes,
         };
-        Stack = new MountStack(service, options, () => service.TimeNanos / 1000,
-            (time, action) => timers!.After(time, action), new TestLog().Add);
+        Stack = new MountStack(drive.Own, options, drive.NowMicros, drive.Timers.After, new TestLog().Add);
     }
 
     public MountStack Stack { get; }
     public long Hits => Stack.Cache.Hits;
     public long Predicted => Stack.Mutator.Predicted;
     public long Mispredicted => Stack.Mutator.Mispredicted;
-    public int Outstanding => _service.Outstanding;
 
-    public void CancelQueued(CallToken call) => _service.CancelQueued(call);
+    /// <summary>For an operation that does not wait.</summary>
+    /// <returns>The status, and then the body.</returns>
+    public byte[] Execute(byte[] operation) => ResultOf(InvokeAsync(operation, _body), _body);
 
-    public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null)
+    /// <summary>The status and the body of a result that has arrived.</summary>
+    public static byte[] ResultOf(ValueTask<InvokeResult> pending, byte[] body)
     {
-        WireReader reader = new(operation.Span);
+        Assert.True(pending.IsCompleted);
+        InvokeResult result = pending.Result;
+        return [.. BitConverter.GetBytes((int)result.Status), .. body.AsSpan(0, result.BodyBytes)];
+    }
+
+    public ValueTask<InvokeResult> InvokeAsync(byte[] operation, Memory<byte> body)
+    {
+        WireReader reader = new(operation);
         var op = (FileOp)reader.U16();
         int groups = reader.U16();
         Credentials by = new(reader.U32(), reader.U32(), new uint[groups]);
@@ -54,11 +62,11 @@ internal sealed class DriveInBytes : IInvoker
         }
         FileHandle file = reader.Handle();
         byte[] rest = reader.ToEnd().ToArray();
-        return readOnly ? AskAsync(op, by, file, rest, body) : op switch
+        return _drive.IsReadOnly(operation) ? AskAsync(op, by, file, rest, body) : op switch
         {
             FileOp.Fsync => StatusAsync(Stack.Syncer.SyncAsync(by, file)),
             FileOp.ReclaimOrphans or FileOp.SetLocks =>
-                StatusAsync(Stack.Ordered.ControlAsync(Encoded(op, by, file, rest), null)),
+                StatusAsync(Stack.Ordered.ControlAsync(Encoded(op, by, file, rest), Delivery.Normal)),
             _ => ChangeAsync(ChangeOf(op, by, file, rest), body),
         };
     }
@@ -267,7 +275,10 @@ internal sealed class DriveInBytes : IInvoker
         {
             files.Add(reader.Handle().Packed);
         }
-        files = count < 0xFFFF ? files : [.. Enumerable.Range(0, FileLimits.MaxHeldHandles + 1).Select(i => (ulong)i)];
+        if (count == 0xFFFF)
+        {
+            files.UnionWith(Enumerable.Range(0, FileLimits.MaxHeldHandles + 1).Select(i => (ulong)i));
+        }
         return new FilesInUse(files, Expected: null);
     }
 

@@ -1,0 +1,98 @@
+using System.Runtime.CompilerServices;
+using BfsClient.Mount.Vfs;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Fuse;
+
+/// <summary>Extended attributes (xattr(7)).</summary>
+internal sealed class XattrRequests(FileOperations files, RequestTable requests, KernelRights rights,
+    CopyUpDetector copyUps, ReadBuffers buffers)
+{
+    public static ReadOnlySpan<byte> AclName => "system.posix_acl_access"u8;
+
+    private static ReadOnlySpan<byte> CapabilitiesName => "security.capability"u8;
+
+    public ValueTask SetXattr(FuseRequest request, ref FuseReader reader)
+    {
+        FuseSetXattrIn set = reader.Take<FuseSetXattrIn>();
+        ReadOnlySpan<byte> name = reader.Name();
+        ReadOnlySpan<byte> value = reader.Bytes(set.Size);
+        copyUps.NoteMetadataSet(request.Node);
+        NoteChange(request.Node, name);
+        reader.Require(set.Flags <= (uint)ExtendedChange.Replace, Errno.EINVAL);
+        // Older kernels pass this on from any user, unchecked: its sender would be taken for capable.
+        reader.Require(!(value.IsEmpty && name.SequenceEqual(CapabilitiesName)), Errno.EINVAL);
+        reader.Require(value.Length <= FileLimits.MaxExtendedBytes, Errno.ENOSPC);
+        return !reader.Ok ? default
+            : requests.ReplyStatusAsync(request, files.SetXattrAsync(request.Caller, request.Node, name,
+                (ExtendedChange)set.Flags, value));
+    }
+
+    public ValueTask RemoveXattr(FuseRequest request, ref FuseReader reader)
+    {
+        ReadOnlySpan<byte> name = reader.Name();
+        NoteChange(request.Node, name);
+        return !reader.Ok ? default
+            : requests.ReplyStatusAsync(request, files.SetXattrAsync(request.Caller, request.Node, name,
+                ExtendedChange.Remove, default));
+    }
+
+    private void NoteChange(FileHandle file, ReadOnlySpan<byte> name)
+    {
+        if (name.SequenceEqual(AclName))
+        {
+            rights.InvalidateAcl(file.Packed);
+        }
+    }
+
+    public ValueTask GetXattr(FuseRequest request, bool lists, ref FuseReader reader)
+    {
+        FuseGetXattr get = reader.Take<FuseGetXattr>();
+        ReadOnlySpan<byte> name = lists ? default : reader.Name();
+        if (!reader.Ok)
+        {
+            return default;
+        }
+        if (name.SequenceEqual(CapabilitiesName))
+        {
+            copyUps.NoteCapabilitiesRead(request.Node);
+        }
+        byte[] buffer = buffers.Rent(FileLimits.MaxExtendedBytes);
+        Memory<byte> room = buffer.AsMemory(Unsafe.SizeOf<FuseOutHeader>(), FileLimits.MaxExtendedBytes);
+        ValueTask<Outcome<int>> pending = name switch
+        {
+            _ when lists => files.ListXattrAsync(request.Caller, request.Node, room),
+            _ when name.SequenceEqual(AclName) => GetAclAsync(request, room),
+            _ => files.GetXattrAsync(request.Caller, request.Node, name, room),
+        };
+        return ReplyXattrAsync(request, (int)Math.Min(get.Size, FileLimits.MaxExtendedBytes), buffer, pending);
+    }
+
+    /// <summary>The kernel caches the ACL, and checks permissions by it.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<int>> GetAclAsync(FuseRequest request, Memory<byte> room)
+    {
+        Outcome<int> length = await files.GetXattrAsync(request.Caller, request.Node, AclName, room);
+        if (length.Error is Errno.Ok or Errno.ENODATA)
+        {
+            rights.NoteAclSent(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
+        }
+        return length;
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ReplyXattrAsync(FuseRequest request, int room, byte[] buffer,
+        ValueTask<Outcome<int>> pending)
+    {
+        Outcome<int> outcome = await pending;
+        if (outcome.Failed || room == 0)
+        {
+            requests.ReplyStruct(request, new FuseGetXattr { Size = (uint)outcome.Value }, outcome.Error);
+        }
+        else
+        {
+            requests.ReplyData(request, room < outcome.Value ? Errno.ERANGE : Errno.Ok, buffer, outcome.Value);
+        }
+        buffers.Return(buffer);
+    }
+}
