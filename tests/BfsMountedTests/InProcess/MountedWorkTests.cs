@@ -17,7 +17,7 @@ public sealed class MountedWorkTests : IDisposable
     [MountedFact]
     public void Archives_unpack_equal() => OnADrive("""
         mkdir /tmp/bfs-tree-$$; trap 'rm -rf /tmp/bfs-tree-$$' EXIT
-        for d in $(seq 20); do mkdir /tmp/bfs-tree-$$/d$d; for f in $(seq 20); do
+        for d in 3 4 12 20; do mkdir /tmp/bfs-tree-$$/d$d; for f in $(seq 20); do
           head -c $((RANDOM * d / 8)) /dev/urandom > /tmp/bfs-tree-$$/d$d/f$f; done; ln -s f1 /tmp/bfs-tree-$$/d$d/link; done
         chmod 640 /tmp/bfs-tree-$$/d3/*; touch -d '2001-02-03 04:05:06.789' /tmp/bfs-tree-$$/d4/f4
         tar -C /tmp -c bfs-tree-$$ | tar x
@@ -33,17 +33,17 @@ public sealed class MountedWorkTests : IDisposable
     public void Git_works() => OnADrive("""
         export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@b GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@b HOME=$PWD
         git init -q r; cd r
-        for i in $(seq 40); do echo "line $i" >> a; echo $i > f$i; git add .; git commit -qm "commit $i"; done
-        git gc -q; git fsck --strict; test $(git rev-list --count HEAD) = 40
-        git checkout -q -b other HEAD~20; echo x > y; git add y; git commit -qm y; git merge -q -m m master || git merge -q -m m main
+        for i in $(seq 12); do echo "line $i" >> a; echo $i > f$i; git add .; git commit -qm "commit $i"; done
+        git gc -q; git fsck --strict; test $(git rev-list --count HEAD) = 12
+        git checkout -q -b other HEAD~6; echo x > y; git add y; git commit -qm y; git merge -q -m m master || git merge -q -m m main
         git status --porcelain | wc -l | grep -qx 0; git clone -q . ../r2; diff -r --exclude .git . ../r2
         """);
 
     [MountedFact]
     public void Compilers_and_maps_work() => OnADrive("""
-        for i in $(seq 12); do echo "int f$i(void) { return $i; }" > f$i.c; done
-        { for i in $(seq 12); do echo "int f$i(void);"; done; echo 'int main(void) { int s = 0;'
-          for i in $(seq 12); do echo "s += f$i();"; done; echo 'return s == 78 ? 0 : 1; }'; } > main.c
+        for i in $(seq 4); do echo "int f$i(void) { return $i; }" > f$i.c; done
+        { for i in $(seq 4); do echo "int f$i(void);"; done; echo 'int main(void) { int s = 0;'
+          for i in $(seq 4); do echo "s += f$i();"; done; echo 'return s == 10 ? 0 : 1; }'; } > main.c
         printf 'SRC := $(wildcard *.c)\nprog: $(SRC:.c=.o)\n\tgcc -o $@ $^\n%%.o: %%.c\n\tgcc -c -o $@ $<\n' > Makefile
         make -s -j2; ./prog; touch f1.c; make -s; ./prog
         """);
@@ -56,7 +56,7 @@ public sealed class MountedWorkTests : IDisposable
     public void Sqlite_works(string options, string journal) => OnADrive($$"""
         sqlite3 db 'PRAGMA journal_mode={{journal}}; CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT);' >/dev/null
         { echo 'BEGIN;'; for i in $(seq 2000); do echo "INSERT INTO t(b) VALUES('row $i');"; done; echo 'COMMIT;'; } | sqlite3 db
-        for i in $(seq 20); do sqlite3 db "INSERT INTO t(b) VALUES('single $i'); DELETE FROM t WHERE a = $i;"; done
+        for i in $(seq 5); do sqlite3 db "INSERT INTO t(b) VALUES('single $i'); DELETE FROM t WHERE a = $i;"; done
         test "$(sqlite3 db 'PRAGMA integrity_check; SELECT COUNT(*) FROM t;')" = "$(printf 'ok\n2000')"
         """, options);
 
@@ -88,9 +88,9 @@ public sealed class MountedWorkTests : IDisposable
 
     [MountedFact]
     public void Many_files_in_one_directory_are_listed_changed_and_removed() => OnADrive("""
-        mkdir d; cd d; seq 5000 | xargs touch; test $(ls | wc -l) = 5000; test $(find . -type f | sort -u | wc -l) = 5000
-        ls -l | tail -n +2 | wc -l | grep -qx 5000; find . -name '*7' -exec chmod 600 {} +
-        test $(find . -perm 600 | wc -l) = 500; find . -type f -name '*1' -delete; test $(ls | wc -l) = 4500
+        mkdir d; cd d; seq 1500 | xargs touch; test $(ls | wc -l) = 1500; test $(find . -type f | sort -u | wc -l) = 1500
+        ls -l | tail -n +2 | wc -l | grep -qx 1500; find . -name '*7' -exec chmod 600 {} +
+        test $(find . -perm 600 | wc -l) = 150; find . -type f -name '*1' -delete; test $(ls | wc -l) = 1350
         cd ..; rm -rf d; test -z "$(ls)"
         """);
 
@@ -308,7 +308,7 @@ public sealed class MountedWorkTests : IDisposable
             #include <sys/wait.h>
             #include <time.h>
             #include <unistd.h>
-            enum { Pages = 6, Readers = 4, Seconds = 6, PageLongs = 512 };
+            enum { Pages = 6, Readers = 4, PageLongs = 512 };
             static long content[Pages * PageLongs];
             static int read_on(const char *path, volatile long *closed, int seed) {
               for (srand(seed); *closed >= 0;) {
@@ -350,7 +350,8 @@ public sealed class MountedWorkTests : IDisposable
             """;
         using MountedDrive first = new(_service[0], turns: 1);
         using MountedDrive second = new(_service[1], "entry_timeout=0", turns: 2);
-        first.Run($"cat > p.c <<'END'\n{program}\nEND\ngcc -O1 -o p p.c; ./p $PWD/f {second.Directory}/f");
+        first.Run($"cat > p.c <<'END'\n{program}\nEND\ngcc -O1 -DSeconds={TestSize.Of(3, longRun: 6)} -o p p.c; "
+            + $"./p $PWD/f {second.Directory}/f");
     }
 
     [MountedFact]

@@ -24,7 +24,9 @@ public sealed class ClientCacheTests : IDisposable
     public void Cache_hits_match_the_replicas_while_another_mount_changes_the_same_files(ulong seed)
     {
         var random = new SimRandom(seed);
-        SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 30_000, ReadsPerMille = 700, Keys = 6 };
+        int operations = TestSize.Of(15_000, longRun: 30_000);
+        SimOptions options =
+            SimOptions.Draw(random.Fork()) with { Operations = operations, ReadsPerMille = 700, Keys = 6 };
         var mine = new FileWorkload(options, random.Fork());
         var others = new FileWorkload(options, random.Fork());
         while (mine.Remaining > 0)
@@ -45,7 +47,7 @@ public sealed class ClientCacheTests : IDisposable
                 others.Completed(operation, _drive.Other.Execute(operation));
             }
         }
-        Assert.InRange(_mount.Hits, 2000, 30_000);
+        Assert.InRange(_mount.Hits, 2000 * operations / 30_000, operations);
     }
 
     [Theory]
@@ -59,7 +61,10 @@ public sealed class ClientCacheTests : IDisposable
     {
         _mount = new EncodedMount(_drive, maxInodes);
         var random = new SimRandom(seed);
-        SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 40_000, ReadsPerMille = 600, Keys = 6 };
+        int operations = TestSize.Of(20_000, longRun: 40_000);
+        byte[][] bodies = [.. Enumerable.Range(0, 6).Select(_ => new byte[Limits.MaxResultBytes])];
+        SimOptions options =
+            SimOptions.Draw(random.Fork()) with { Operations = operations, ReadsPerMille = 600, Keys = 6 };
         var workload = new FileWorkload(options, random.Fork());
         while (workload.Remaining > 0)
         {
@@ -68,8 +73,7 @@ public sealed class ClientCacheTests : IDisposable
             for (int i = random.Below(6); i >= 0; i--)
             {
                 byte[] operation = SameCaller(workload.Next().Operation);
-                byte[] body = new byte[Limits.MaxResultBytes];
-                pending.Add((operation, body, _mount.InvokeAsync(operation, body)));
+                pending.Add((operation, bodies[i], _mount.InvokeAsync(operation, bodies[i])));
             }
             _drive.Own.CompleteInAnyOrder(random);
             _drive.Own.IsCutOff = false;
@@ -87,7 +91,7 @@ public sealed class ClientCacheTests : IDisposable
                 }
             }
         }
-        Assert.InRange(_mount.Hits, leastAnswered, 40_000);
+        Assert.InRange(_mount.Hits, leastAnswered * operations / 40_000, operations);
     }
 
     /// <summary>

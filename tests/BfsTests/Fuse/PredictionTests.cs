@@ -43,7 +43,9 @@ public sealed class PredictionTests : IDisposable
         // Too little space for partial delegations.
         _drive.SpaceLimit = isShared ? null : 60 << 20;
         var random = new SimRandom(seed);
-        SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 60_000, ReadsPerMille = 400, Keys = 6 };
+        int operations = TestSize.Of(20_000, longRun: 60_000);
+        SimOptions options =
+            SimOptions.Draw(random.Fork()) with { Operations = operations, ReadsPerMille = 400, Keys = 6 };
         var mine = new FileWorkload(options, random.Fork());
         var others = new FileWorkload(options, random.Fork());
         List<FileHandle> handles = [FileHandle.Root];
@@ -91,7 +93,7 @@ public sealed class PredictionTests : IDisposable
             }
         }
         Assert.Equal((0, 0), (_mount.Mispredicted, _lost.Count));
-        Assert.InRange(_mount.Predicted, isShared ? 100 : 500, 60_000);
+        Assert.InRange(_mount.Predicted, (isShared ? 100 : 500) * operations / 60_000, operations);
     }
 
     /// <summary>Editors and compilers rewrite files that existed before the drive was mounted.</summary>

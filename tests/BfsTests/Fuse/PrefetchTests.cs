@@ -37,8 +37,6 @@ public sealed class PrefetchTests : IDisposable
         byte content = (byte)('0' + number);
         FileHandle file = _drive.Other.HandleFrom(Ops.Create(directory, $"{(char)content}"));
         _drive.Other.Succeed(Ops.Write(file, 0, [content]));
-        FileHandle file = new WireReader(made.AsSpan(sizeof(int) + 1)).Handle();
-        _drive.Other.Execute(Ops.Write(file, 0, [content]));
     }
 
     private int Invoke(byte[] operation, byte[] body)

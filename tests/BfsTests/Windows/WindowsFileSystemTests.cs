@@ -14,8 +14,8 @@ public class WindowsFileSystemTests
     [InlineData(FileMode.Open, NtStatus.ObjectNameNotFound, NtStatus.Success, "old")]
     [InlineData(FileMode.OpenOrCreate, NtStatus.Success, NtStatus.Success, "old")]
     [InlineData(FileMode.Truncate, NtStatus.ObjectNameNotFound, NtStatus.Success, "")]
-    internal void Each_disposition_opens_creates_or_empties_as_documented(FileMode mode, NtStatus whenMissing, NtStatus whenThere,
-        string content)
+    internal void Each_disposition_opens_creates_or_empties_as_documented(FileMode mode, NtStatus whenMissing,
+        NtStatus whenThere, string content)
     {
         using WindowsDrive drive = new();
         Opening missing = drive.TryOpen("\\new", mode);
