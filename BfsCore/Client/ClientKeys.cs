@@ -34,7 +34,10 @@ internal sealed class ClientKeys(ClientId id, ClusterConfig config, INetwork net
         Span<byte> secrets = stackalloc byte[_toReplica.Length * MacKey.KeyBytes];
         entropy.Fill(secrets);
         Counter = exchange.NextCounter();
-        Session = Session == 0 ? Counter : Session;
+        if (Session == 0)
+        {
+            Session = Counter;
+        }
         exchange.Create(_newKey, id.Value, Counter, Session, secrets);
         for (int i = 0; i < _toReplica.Length; i++)
         {
@@ -54,8 +57,7 @@ internal sealed class ClientKeys(ClientId id, ClusterConfig config, INetwork net
         }
         if (sign && !slot.Signed && !_format.Signed)
         {
-            slot.RequestBytes = Request.MarkSigned(slot.Buffer, slot.RequestBytes);
-            slot.Signed = true;
+            slot.MarkSigned();
         }
         Span<byte> message = slot.Message;
         Seal(message[..Request.SizeFor(slot.OperationBytes, _format)]);

@@ -244,10 +244,14 @@ public sealed class ClientLease
         long until = long.MaxValue;
         for (int i = 0; i < _promises.Length; i++)
         {
-            if ((Promised >> i & 1) != 0)
+            bool isPromised = (Promised >> i & 1) != 0;
+            if (isPromised && _promises[i].UntilMicros <= nowMicros)
             {
-                ended |= _promises[i].UntilMicros <= nowMicros ? 1UL << i : 0;
-                until = _promises[i].UntilMicros <= nowMicros ? until : Math.Min(until, _promises[i].UntilMicros);
+                ended |= 1UL << i;
+            }
+            else if (isPromised)
+            {
+                until = Math.Min(until, _promises[i].UntilMicros);
             }
         }
         Break(ended);

@@ -13,88 +13,146 @@ internal sealed class ClientSlot(int n)
     private ulong _final;
     private ulong _onOwnDisk;
     private byte[] _request = [];
+    private int _requestBytes;
     private byte[] _result = [];
     private int _resultBytes;
     private Digest _resultDigest;
     private bool _hasResult;
 
     public int Index { get; init; }
-    public bool Busy { get; set; }
+    public bool Busy { get; private set; }
 
     /// <summary>The request has not been sent yet: see <see cref="RequestGate"/>.</summary>
-    public bool Held { get; set; }
+    public bool Held { get; private set; }
 
     /// <summary>A key refresh has turned this read into a new request, with new timers.</summary>
-    public bool WasReissued { get; set; }
-    public RequestKind Kind { get; set; }
+    public bool WasReissued { get; private set; }
+    public RequestKind Kind { get; private set; }
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public long Tag { get; private set; }
-    public ulong Timestamp { get; set; }
+    public ulong Timestamp { get; private set; }
 
     /// <summary>Of an ordered request: see <see cref="LossDetector.Issue"/>.</summary>
-    public long Serial { get; set; }
-    public int RequestBytes { get; set; }
-    public int OperationBytes { get; set; }
+    public long Serial { get; private set; }
+    public int OperationBytes { get; private set; }
 
     /// <summary>The request goes to all replicas, and the pre-prepare only names it (§5.1.5).</summary>
-    public bool IsLarge { get; set; }
+    public bool IsLarge { get; private set; }
 
     public bool IsBulk => BulkLimits.IsBulk(OperationBytes);
 
     /// <summary>The request as it stands is signed.</summary>
-    public bool Signed { get; set; }
+    public bool Signed { get; private set; }
 
     /// <summary>It is marked as a retransmission, and goes to all replicas.</summary>
-    public bool ForAll { get; set; }
+    public bool ForAll { get; private set; }
 
     /// <summary>Its first transmission was for all: see <see cref="ComplaintSchedule"/>.</summary>
-    public bool IsComplaint { get; set; }
+    public bool IsComplaint { get; private set; }
 
-    public int Attempts { get; set; }
+    public int Attempts { get; private set; }
 
     /// <summary>The designated replier, which sends the result in full.</summary>
-    public int Replier { get; set; }
+    public int Replier { get; private set; }
 
     /// <summary>Which replicas were asked to execute a read-only request, one bit for each.</summary>
-    public ulong Asked { get; set; }
+    public ulong Asked { get; private set; }
 
     /// <summary>They were asked for committed state, since they did not agree otherwise.</summary>
-    public bool CommittedOnly { get; set; }
+    public bool CommittedOnly { get; private set; }
 
     /// <summary>Which replicas have answered, one bit for each.</summary>
     public ulong Answered => _received;
 
     /// <summary>Which of those that were asked have not.</summary>
     public ulong Unanswered => Asked & ~_received;
-    public long SentMicros { get; set; }
+    public long SentMicros { get; private set; }
 
     /// <summary>When it was last seen to advance in a queue: see <see cref="TransitTimers"/>.</summary>
-    public long ProgressMicros { get; set; }
+    public long ProgressMicros { get; private set; }
 
     /// <summary>
     /// Which replicas had promised to tell of changes when it was sent, and the lease's stamp of then.
     /// </summary>
-    public ulong Promised { get; set; }
-    public long Stamp { get; set; }
-    public long DeadlineMicros { get; set; }
+    public ulong Promised { get; private set; }
+    public long Stamp { get; private set; }
+    public long DeadlineMicros { get; private set; }
 
-    public Span<byte> Message => _request.AsSpan(0, RequestBytes);
-
-    /// <summary>The whole buffer of the request.</summary>
-    public Span<byte> Buffer => _request;
+    public Span<byte> Message => _request.AsSpan(0, _requestBytes);
 
     public ReadOnlySpan<byte> Result => _result.AsSpan(0, _resultBytes);
 
-    public void Begin(long tag, RequestKind kind)
+    public void Begin(long tag, RequestKind kind) =>
+        (Busy, Tag, Kind, Attempts, WasReissued) = (true, tag, kind, 0, false);
+
+    /// <summary>Starts a new request for the operation; <see cref="Write"/> follows.</summary>
+    public void Issue(long serial, ulong asked, int replier)
     {
-        Busy = true;
-        Tag = tag;
-        Kind = kind;
-        Attempts = 0;
-        WasReissued = false;
+        Timestamp++;
+        (Serial, Asked, Replier) = (serial, asked, replier);
+        Signed = CommittedOnly = ForAll = IsComplaint = false;
+        ResetReplies();
     }
 
-    public Span<byte> RequestBuffer(int bytes) => Grow(ref _request, bytes);
+    /// <summary>Writes the request, without MACs.</summary>
+    /// <param name="blocks">The digests of the operation's blocks; empty if they are yet to be computed.</param>
+    public void Write(ClusterConfig config, MessageFormat format, ClientId client, ulong session,
+        ReadOnlySpan<byte> operation, ReadOnlySpan<Digest> blocks)
+    {
+        (OperationBytes, IsLarge) = (operation.Length, config.IsSeparate(operation.Length));
+        Span<byte> buffer = Grow(ref _request, Request.SizeFor(operation.Length, format) + Request.SignatureBytes);
+        _requestBytes = Request.Write(buffer, format, client, Index, Kind, session, Timestamp, (ushort)Replier,
+            RequestFlags.None, operation, withDigest: config.Mode != ClusterMode.NoRep && blocks.IsEmpty);
+        if (!blocks.IsEmpty)
+        {
+            Request.WriteDigest(buffer, operation.Length, blocks);
+        }
+    }
+
+    public void Hold(long nowMicros) => (Held, SentMicros, DeadlineMicros) = (true, nowMicros, long.MaxValue);
+
+    /// <summary>A read whose replies new keys have voided waits at the gate again.</summary>
+    public void HoldAgain() => (Held, WasReissued, DeadlineMicros) = (true, true, long.MaxValue);
+
+    public void Release() => Held = false;
+
+    public void NoteSent(long nowMicros, ClientLease lease) =>
+        (SentMicros, Promised, Stamp, Attempts) = (nowMicros, lease.Promised, lease.Stamp, 0);
+
+    public void NoteRetransmitted() => Attempts++;
+
+    public void NoteProgress(long nowMicros) => ProgressMicros = nowMicros;
+
+    public void WaitUntil(long deadlineMicros) => DeadlineMicros = deadlineMicros;
+
+    /// <summary>Leaves a wait that no replica has caused out of the response time.</summary>
+    public void ExcludeWait(long micros) => SentMicros += micros;
+
+    public void Ask(ulong replicas) => Asked = replicas;
+
+    /// <summary>This and the next two change the request's header, so it must be authenticated again.</summary>
+    public void MarkSigned() => (_requestBytes, Signed) = (Request.MarkSigned(_request, _requestBytes), true);
+
+    public void MarkForAll()
+    {
+        Request.MarkRetransmission(Message);
+        ForAll = true;
+    }
+
+    public void MarkCommittedOnly()
+    {
+        Request.MarkCommitted(Message);
+        CommittedOnly = true;
+        ResetReplies();
+    }
+
+    public void MarkComplaint() => IsComplaint = true;
+
+    /// <summary>The read is to be ordered; <see cref="Issue"/> follows.</summary>
+    public void BecomeOrdered() => Kind = RequestKind.Ordered;
+
+    /// <summary>The result stays readable until the next request.</summary>
+    public void Complete() => Busy = false;
 
     public void ResetReplies()
     {
@@ -162,7 +220,7 @@ internal sealed class ClientSlot(int n)
         for (ulong rest = _received & ~_final; rest != 0; rest &= rest - 1)
         {
             ulong alike = said & LikeThatOf(BitOperations.TrailingZeroCount(rest));
-            most = BitOperations.PopCount(alike) > BitOperations.PopCount(most) ? alike : most;
+            most = Larger(most, alike);
         }
         return most;
     }
@@ -208,11 +266,13 @@ internal sealed class ClientSlot(int n)
         for (ulong rest = said & ~most; rest != 0;)
         {
             ulong alike = rest & InStateOf(BitOperations.TrailingZeroCount(rest));
-            most = BitOperations.PopCount(alike) > BitOperations.PopCount(most) ? alike : most;
+            most = Larger(most, alike);
             rest &= ~alike;
         }
         return most;
     }
+
+    private static ulong Larger(ulong a, ulong b) => BitOperations.PopCount(b) > BitOperations.PopCount(a) ? b : a;
 
     private ulong InStateOf(int replica)
     {

@@ -92,8 +92,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
             if (_unchecked[i] is { } held)
             {
                 _unchecked[i] = null;
-                // The wait is no part of the response time.
-                _slots[i].SentMicros += _clock.Micros - held.SinceMicros;
+                _slots[i].ExcludeWait(_clock.Micros - held.SinceMicros);
                 CheckCertificate(_slots[i], held.Digest);
             }
         }
@@ -159,7 +158,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
             return false;
         }
         _unchecked[slot.Index] = (digest, _unchecked[slot.Index]?.SinceMicros ?? _clock.Micros);
-        slot.DeadlineMicros = _clock.Micros + (2 * MemberCheck.TimeoutMicros);
+        slot.WaitUntil(_clock.Micros + (2 * MemberCheck.TimeoutMicros));
         return true;
     }
 
@@ -167,7 +166,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
     {
         requests.OnCompleted(slot, digest);
         auditor.OnCompleted(slot, certificate);
-        slot.Busy = false;
+        slot.Complete();
         try
         {
             if (!slot.ReadOnly)
@@ -206,7 +205,10 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
         long oldest = long.MaxValue;
         foreach (ClientSlot slot in _slots)
         {
-            oldest = slot.Busy && !slot.ReadOnly ? Math.Min(oldest, slot.Serial) : oldest;
+            if (slot.Busy && !slot.ReadOnly)
+            {
+                oldest = Math.Min(oldest, slot.Serial);
+            }
         }
         if (_losses.FindLoss(oldest))
         {

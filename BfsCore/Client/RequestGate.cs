@@ -36,12 +36,13 @@ internal sealed class RequestGate(LinkSurvey links, ClientSlot[] slots, ClusterC
     public bool Holds(ClientSlot slot, bool keysAreDue, long nowMicros)
     {
         List<ClientSlot> queue = slot.ReadOnly ? _reads : _writes;
-        slot.Held = true;
+        // Held first, so that it does not count among the reads in flight.
+        slot.Hold(nowMicros);
         if (queue.Count == 0 && !(keysAreDue && (HeldCount > 0 || links.AreBusy)) && HasRoomFor(slot))
         {
-            return slot.Held = false;
+            slot.Release();
+            return false;
         }
-        (slot.SentMicros, slot.DeadlineMicros) = (nowMicros, long.MaxValue);
         queue.Add(slot);
         return true;
     }
@@ -49,7 +50,7 @@ internal sealed class RequestGate(LinkSurvey links, ClientSlot[] slots, ClusterC
     /// <summary>A read that was sent in vain goes first.</summary>
     public void HoldAgain(ClientSlot slot)
     {
-        (slot.Held, slot.DeadlineMicros) = (true, long.MaxValue);
+        slot.HoldAgain();
         _reads.Insert(0, slot);
     }
 
@@ -94,7 +95,7 @@ internal sealed class RequestGate(LinkSurvey links, ClientSlot[] slots, ClusterC
     {
         ClientSlot slot = queue[index];
         queue.RemoveAt(index);
-        slot.Held = false;
+        slot.Release();
         return slot;
     }
 

@@ -61,7 +61,10 @@ internal sealed class RequestSender
             }
             foreach (ClientSlot slot in _slots)
             {
-                next = slot.Busy && slot.DeadlineMicros < next ? slot.DeadlineMicros : next;
+                if (slot.Busy && slot.DeadlineMicros < next)
+                {
+                    next = slot.DeadlineMicros;
+                }
             }
             return _gate?.HeldCount > 0 ? Math.Min(next, _clock.Micros + RequestGate.PollMicros) : next;
         }
@@ -105,7 +108,6 @@ internal sealed class RequestSender
             {
                 // As retransmissions, all these reads would be answered at once, and in full by every replica.
                 // Only once: a read that needs ordering has to reach its timeout, however busy the links seem.
-                slot.WasReissued = true;
                 Rebuild(slot);
                 _gate!.HoldAgain(slot);
             }
@@ -113,8 +115,7 @@ internal sealed class RequestSender
             {
                 slot.ResetReplies();
                 _keys.Seal(slot.Message[..Request.SizeFor(slot.OperationBytes, _format)]);
-                slot.DeadlineMicros =
-                    slot.Held ? long.MaxValue : Math.Min(slot.DeadlineMicros, _timeouts.AfterNewKeys());
+                slot.WaitUntil(slot.Held ? long.MaxValue : Math.Min(slot.DeadlineMicros, _timeouts.AfterNewKeys()));
             }
         }
     }
@@ -147,7 +148,7 @@ internal sealed class RequestSender
 
     /// <summary>The certificate is complete but for the result, which should have come with it.</summary>
     public void AwaitResult(ClientSlot slot) =>
-        slot.DeadlineMicros = Math.Min(slot.DeadlineMicros, _timeouts.ForResult(slot));
+        slot.WaitUntil(Math.Min(slot.DeadlineMicros, _timeouts.ForResult(slot)));
 
     public void OnCompleted(ClientSlot slot, in Digest digest)
     {
@@ -210,31 +211,14 @@ internal sealed class RequestSender
 
     private void Build(ClientSlot slot, ReadOnlySpan<byte> operation, ReadOnlySpan<Digest> blocks)
     {
-        slot.Timestamp++;
-        slot.Serial = slot.ReadOnly ? 0 : _client.Losses.Issue();
-        slot.ResetReplies();
-        slot.Asked = slot.ReadOnly && _config.PreferredQuorums ? _choice.NextReaders() : _choice.All;
-        ushort replier = _choice.NextReplier(slot.Asked);
-        slot.Replier = replier;
-        (slot.OperationBytes, slot.IsLarge) = (operation.Length, _config.IsSeparate(operation.Length));
-        slot.Signed = slot.CommittedOnly = slot.ForAll = slot.IsComplaint = false;
-        Span<byte> buffer = slot.RequestBuffer(Request.SizeFor(operation.Length, _format) + Request.SignatureBytes);
-        slot.RequestBytes = Request.Write(buffer, _format, _client.Id, slot.Index, slot.Kind, _keys.Session,
-            slot.Timestamp, replier, RequestFlags.None, operation, withDigest: !_unreplicated && blocks.IsEmpty);
-        if (!blocks.IsEmpty)
-        {
-            Request.WriteDigest(buffer, operation.Length, blocks);
-        }
+        ulong asked = slot.ReadOnly && _config.PreferredQuorums ? _choice.NextReaders() : _choice.All;
+        slot.Issue(slot.ReadOnly ? 0 : _client.Losses.Issue(), asked, _choice.NextReplier(asked));
+        slot.Write(_config, _format, _client.Id, _keys.Session, operation, blocks);
         _keys.Authenticate(slot, sign: _schedule.MustSign && !slot.ReadOnly);
     }
 
-    /// <summary>The same operation as a new request.</summary>
-    private void Rebuild(ClientSlot slot)
-    {
-        BfsAssert.That(Request.TryParse(slot.Message, _format, out Request request));
-        // The operation is copied onto itself, in the slot's own buffer.
-        Build(slot, request.Operation, blocks: []);
-    }
+    /// <summary>The same operation as a new request. It is copied onto itself, in the slot's own buffer.</summary>
+    private void Rebuild(ClientSlot slot) => Build(slot, Request.Parse(slot.Message, _format).Operation, blocks: []);
 
     private void SendFirst(ClientSlot slot)
     {
@@ -247,7 +231,7 @@ internal sealed class RequestSender
     {
         if (_links?.AreQueueing != true && ComplaintsFor(slot)?.TryComplain(_clock.Micros) == true)
         {
-            slot.IsComplaint = true;
+            slot.MarkComplaint();
             MarkForAll(slot);
         }
     }
@@ -268,14 +252,16 @@ internal sealed class RequestSender
     /// </summary>
     private void Send(ClientSlot slot, bool retransmission)
     {
-        if (!retransmission)
+        if (retransmission)
         {
-            slot.SentMicros = _clock.Micros;
-            (slot.Promised, slot.Stamp) = (_client.Lease.Promised, _client.Lease.Stamp);
+            slot.NoteRetransmitted();
         }
-        slot.Attempts = retransmission ? slot.Attempts + 1 : 0;
+        else
+        {
+            slot.NoteSent(_clock.Micros, _client.Lease);
+        }
         bool toPreferred = !retransmission && slot.ReadOnly && slot.Asked != _choice.All;
-        slot.DeadlineMicros = _timeouts.ForAttempt(slot, toPreferred);
+        slot.WaitUntil(_timeouts.ForAttempt(slot, toPreferred));
         if (toPreferred)
         {
             SendTo(slot.Asked, slot.Message);
@@ -307,7 +293,7 @@ internal sealed class RequestSender
         extension = Math.Max(extension, _paced.ExtensionMicros(slot));
         if (extension > 0)
         {
-            slot.DeadlineMicros = _clock.Micros + extension;
+            slot.WaitUntil(_clock.Micros + extension);
         }
         return extension > 0;
     }
@@ -319,7 +305,7 @@ internal sealed class RequestSender
         bool preferredOnly = slot.Asked != _choice.All;
         if (resultIsComing && unanswered == 0)
         {
-            slot.DeadlineMicros = _timeouts.ForLongResult(slot);
+            slot.WaitUntil(_timeouts.ForLongResult(slot));
             return;
         }
         if (preferredOnly)
@@ -343,8 +329,8 @@ internal sealed class RequestSender
     {
         ReadQuorumsWidened++;
         ulong coming = _timeouts.ResultMayStillCome(slot) ? 1UL << slot.Replier : 0;
-        slot.Asked = _choice.All;
-        slot.DeadlineMicros = _timeouts.ForRepeatedRead(toPreferred: false);
+        slot.Ask(_choice.All);
+        slot.WaitUntil(_timeouts.ForRepeatedRead(toPreferred: false));
         SendTo(slot.Unanswered & ~coming, slot.Message);
     }
 
@@ -352,11 +338,9 @@ internal sealed class RequestSender
     private void AskForCommitted(ClientSlot slot)
     {
         CommittedReads++;
-        slot.CommittedOnly = true;
-        slot.ResetReplies();
-        Request.MarkCommitted(slot.Message);
+        slot.MarkCommittedOnly();
         _keys.Authenticate(slot, sign: false);
-        slot.DeadlineMicros = _timeouts.ForRepeatedRead(toPreferred: slot.Asked != _choice.All);
+        slot.WaitUntil(_timeouts.ForRepeatedRead(toPreferred: slot.Asked != _choice.All));
         SendTo(slot.Asked, slot.Message);
     }
 
@@ -364,7 +348,7 @@ internal sealed class RequestSender
     {
         Retransmissions++;
         _client.Members.AskAgain(_clock.Micros);
-        slot.Asked = _choice.All;
+        slot.Ask(_choice.All);
         if (slot.Attempts == 0 && slot.AnyReply && !slot.HasAnyResult)
         {
             // The designated replier sent nothing usable, though others answered.
@@ -382,8 +366,7 @@ internal sealed class RequestSender
     /// <summary>Signed, so that backups can hold the primary to it (§2.3.5) whatever its MACs are (§3.2.2).</summary>
     private void MarkForAll(ClientSlot slot)
     {
-        Request.MarkRetransmission(slot.Message);
-        slot.ForAll = true;
+        slot.MarkForAll();
         _keys.Authenticate(slot, sign: !slot.ReadOnly);
     }
 
@@ -391,7 +374,7 @@ internal sealed class RequestSender
     private void RetryAsOrdered(ClientSlot slot)
     {
         ReadOnlyRetries++;
-        slot.Kind = RequestKind.Ordered;
+        slot.BecomeOrdered();
         Rebuild(slot);
         Send(slot, retransmission: false);
     }

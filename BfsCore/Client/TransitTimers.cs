@@ -45,7 +45,7 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
         {
             if (slot.Busy && slot.SentMicros >= answered.SentMicros && (slot.Replier == replica || slot.ForAll))
             {
-                slot.ProgressMicros = nowMicros;
+                slot.NoteProgress(nowMicros);
             }
         }
     }
@@ -66,7 +66,7 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
         }
         if (since == 0)
         {
-            slot.ProgressMicros = nowMicros;
+            slot.NoteProgress(nowMicros);
         }
         else if (nowMicros - Math.Max(slot.SentMicros, slot.ProgressMicros) < MaxLagMicros && links.AreQueueing)
         {

@@ -20,6 +20,6 @@ internal sealed class ViewTracker(int n, int weakQuorum)
         _claimed.CopyTo(_sorted, 0);
         Array.Sort(_sorted);
         View reached = _sorted[n - weakQuorum];
-        View = reached > View ? reached : View;
+        View = View.Max(View, reached);
     }
 }

@@ -61,13 +61,19 @@ internal sealed class PageTree(RegionPages pages)
             if (TreePage.IsInner(content))
             {
                 index -= found ? 0 : 1;
-                next = index + 1 < TreePage.Count(content) ? TreePage.Child(content, index + 1) : next;
+                if (index + 1 < TreePage.Count(content))
+                {
+                    next = TreePage.Child(content, index + 1);
+                }
                 page = TreePage.Child(content, index);
                 continue;
             }
             index += found && after ? 1 : 0;
-            return index < TreePage.Count(content) ? new Place(page, index)
-                : next == 0 ? default : new Place(FirstLeaf(next), 0);
+            if (index < TreePage.Count(content))
+            {
+                return new Place(page, index);
+            }
+            return next == 0 ? default : new Place(FirstLeaf(next), 0);
         }
         return default;
     }

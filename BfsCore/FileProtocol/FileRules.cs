@@ -36,30 +36,35 @@ public static class FileRules
     {
         SetAttrMask mask = change.Mask;
         bool owns = uid == 0 || uid == fileUid;
-        if (!owns && (mask & (SetAttrMask.Mode | SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Atime
-            | SetAttrMask.Mtime)) != 0)
+        bool needsOwner = (mask & (SetAttrMask.Mode | SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Atime
+            | SetAttrMask.Mtime)) != 0;
+        bool givesAway = ((mask & SetAttrMask.Uid) != 0 && change.Uid != fileUid)
+            || ((mask & SetAttrMask.Gid) != 0 && change.Gid != fileGid && !isInGroup);
+        if ((needsOwner && !owns) || (givesAway && uid != 0))
         {
             return Errno.EPERM;
         }
-        bool givesAway = ((mask & SetAttrMask.Uid) != 0 && change.Uid != fileUid)
-            || ((mask & SetAttrMask.Gid) != 0 && change.Gid != fileGid && !isInGroup);
-        return givesAway && uid != 0 ? Errno.EPERM
-            : (mask & (SetAttrMask.AtimeNow | SetAttrMask.MtimeNow)) != 0 && !owns && !mayWrite ? Errno.EACCES
-            : Errno.Ok;
+        bool touches = (mask & (SetAttrMask.AtimeNow | SetAttrMask.MtimeNow)) != 0;
+        return touches && !owns && !mayWrite ? Errno.EACCES : Errno.Ok;
     }
 
     /// <summary>A file's mode after a chmod.</summary>
     /// <param name="uid">The caller.</param>
     /// <param name="isInGroup">Whether the caller is in the file's group.</param>
-    public static uint ModeOnceSet(uint mode, uint wanted, uint uid, bool isInGroup) =>
-        (mode & ModeBits.TypeMask)
-            | (wanted & ModeBits.Permissions & ~(uid != 0 && !isInGroup ? ModeBits.SetGid : 0));
+    public static uint ModeOnceSet(uint mode, uint wanted, uint uid, bool isInGroup)
+    {
+        uint allowed = uid == 0 || isInGroup ? ModeBits.Permissions : ModeBits.Permissions & ~ModeBits.SetGid;
+        return (mode & ModeBits.TypeMask) | (wanted & allowed);
+    }
 
     /// <summary>
     /// A file's mode after a chown: without setuid, and without setgid unless that means mandatory locking.
     /// </summary>
-    public static uint ModeOnceGiven(uint mode) => (mode & ModeBits.TypeMask) == ModeBits.Directory ? mode
-        : mode & ~(ModeBits.SetUid | ((mode & ModeBits.GroupExecute) != 0 ? ModeBits.SetGid : 0));
+    public static uint ModeOnceGiven(uint mode)
+    {
+        uint lost = (mode & ModeBits.GroupExecute) != 0 ? ModeBits.SetUid | ModeBits.SetGid : ModeBits.SetUid;
+        return (mode & ModeBits.TypeMask) == ModeBits.Directory ? mode : mode & ~lost;
+    }
 
     /// <summary>
     /// A file's mode after a chown since version 4: only root and the file's group preserve mandatory locking.
@@ -92,8 +97,11 @@ public static class FileRules
         {
             return (mode, gid);
         }
-        bool isDirectory = (mode & ModeBits.TypeMask) == ModeBits.Directory;
+        if ((mode & ModeBits.TypeMask) == ModeBits.Directory)
+        {
+            return (mode | ModeBits.SetGid, directoryGid);
+        }
         bool isIdentity = (mode & ModeBits.GroupExecute) != 0 && uid != 0 && !isInGroup;
-        return (isDirectory ? mode | ModeBits.SetGid : isIdentity ? mode & ~ModeBits.SetGid : mode, directoryGid);
+        return (isIdentity ? mode & ~ModeBits.SetGid : mode, directoryGid);
     }
 }

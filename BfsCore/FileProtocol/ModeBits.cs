@@ -38,7 +38,8 @@ public static class ModeBits
         {
             return (wanted & 1) == 0 || (mode & TypeMask) == Directory || (mode & AnyExecute) != 0;
         }
-        uint bits = uid == fileUid ? mode >> 6 : inGroup ? mode >> 3 : mode;
+        uint othersBits = inGroup ? mode >> 3 : mode;
+        uint bits = uid == fileUid ? mode >> 6 : othersBits;
         return (bits & wanted) == wanted;
     }
 }

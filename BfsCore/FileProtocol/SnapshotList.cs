@@ -90,7 +90,12 @@ internal sealed record SnapshotList(int Count, long HeldBlocks, bool IsHidden, S
     {
         writer.U16((ushort)Count);
         writer.I64(HeldBlocks);
-        writer.U8((byte)((IsHidden ? HiddenBit : 0) | (Report is null ? 0 : ReportBit)));
+        int flags = IsHidden ? HiddenBit : 0;
+        if (Report is not null)
+        {
+            flags |= ReportBit;
+        }
+        writer.U8((byte)flags);
         Schedule.Write(ref writer);
         writer.U8((byte)Restore.Phase);
         writer.U32(Restore.Source);

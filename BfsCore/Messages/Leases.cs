@@ -142,7 +142,12 @@ public readonly ref struct Grant
     {
         int size = SizeFor(parts);
         buffer[..size].Clear();
-        MessageHeader.Write(buffer, MessageTag.Grant, (ushort)((all ? AllFlag : 0) | (renews ? RenewsFlag : 0)), size);
+        int flags = all ? AllFlag : 0;
+        if (renews)
+        {
+            flags |= RenewsFlag;
+        }
+        MessageHeader.Write(buffer, MessageTag.Grant, (ushort)flags, size);
         I64(buffer, 8, askedMicros);
         U64(buffer, 16, life);
         I64(buffer, 24, number);

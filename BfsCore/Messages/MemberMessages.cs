@@ -62,8 +62,10 @@ public readonly ref struct MemberMessage
     internal static int Write(Span<byte> buffer, ReplicaId? sender, long lastNumber, in Digest last,
         ReadOnlySpan<byte> change, uint serial, ReadOnlySpan<byte> signature, int maxBytes = MaxBytes)
     {
-        bool fits = HeaderBytes + change.Length + signature.Length + TagBytes <= maxBytes;
-        change = fits ? change : change[..ChangeEncoding.StubBytes];
+        if (HeaderBytes + change.Length + signature.Length + TagBytes > maxBytes)
+        {
+            change = change[..ChangeEncoding.StubBytes];
+        }
         int size = HeaderBytes + change.Length + signature.Length + TagBytes;
         buffer[..size].Clear();
         MessageHeader.Write(buffer, MessageTag.Member, signature.IsEmpty ? (ushort)0 : Signed, size);

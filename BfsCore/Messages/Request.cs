@@ -102,11 +102,19 @@ public readonly ref struct Request
     public static int SizeFor(int operationBytes, MessageFormat format) =>
         HeaderBytes + operationBytes + format.AuthenticatorBytes;
 
+    /// <summary>For a request that was written or has been parsed here before.</summary>
+    internal static Request Parse(ReadOnlySpan<byte> message, MessageFormat format)
+    {
+        bool isValid = TryParse(message, format, out Request request);
+        BfsAssert.That(isValid);
+        return request;
+    }
+
     public static bool TryParse(ReadOnlySpan<byte> message, MessageFormat format, out Request request)
     {
         request = default;
-        RequestFlags known = RequestFlags.Retransmission | RequestFlags.Committed | (format.Signed
-            ? RequestFlags.None : RequestFlags.Signed);
+        const RequestFlags always = RequestFlags.Retransmission | RequestFlags.Committed;
+        RequestFlags known = format.Signed ? always : always | RequestFlags.Signed;
         if (!Is(message, MessageTag.Request, HeaderBytes, (ushort)known))
         {
             return false;

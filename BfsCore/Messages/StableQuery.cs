@@ -109,7 +109,10 @@ public readonly ref struct ReplyStable
         I64(buffer, 32, view.Value);
         U64(buffer, 40, 0);
         U16(buffer, 40, replica.Value);
-        U16(buffer, 42, blank ? 2 : silent ? 1 : 0);
+        if (blank || silent)
+        {
+            U16(buffer, 42, blank ? 2 : 1);
+        }
         return SizeBytes;
     }
 }

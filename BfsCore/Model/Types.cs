@@ -13,6 +13,9 @@ public readonly record struct View(long Value) : IComparable<View>
 
     public View Next => new(Value + 1);
 
+    internal static View Min(View a, View b) => a < b ? a : b;
+    internal static View Max(View a, View b) => a > b ? a : b;
+
     public static bool operator <(View a, View b) => a.Value < b.Value;
     public static bool operator >(View a, View b) => a.Value > b.Value;
     public static bool operator <=(View a, View b) => a.Value <= b.Value;

@@ -25,7 +25,7 @@ internal sealed class ReplicaComponents
         // StateMachine
         Members = new(config);
         var leases = new LeaseTable(config.Clients.Count, config.Clients.Count * config.SlotsPerClient, ports.Entropy,
-            new GrantSender(core).Send);
+            new GrantSender(id, config, core.Outbox).Send);
         StateMachine machine = Machine = new(id, config, pages, service, leases, Members, ports.Observer, supported);
 
         // Requests
@@ -37,7 +37,7 @@ internal sealed class ReplicaComponents
         // Flow
         var traffic = new PacedTraffic(config);
         Credits = new(core, machine, traffic);
-        var pacer = new Pacer(core, traffic, Credits);
+        var pacer = new Pacer(core.Clock, core.Host, traffic, Credits);
 
         // Ordering
         var time = new AgreedTime(core.Peers);
@@ -46,7 +46,7 @@ internal sealed class ReplicaComponents
         Bodies = new(core, machine);
         ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core, machine));
         Reservations = new(core, machine, Members);
-        Schedule = new(core);
+        Schedule = new(core.Clock, core.View, core.Links);
         Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule, Reservations,
             Schedule);
         Proposer = new(core, machine, pending, Authenticator, time, Agreement, pacer);
@@ -55,30 +55,34 @@ internal sealed class ReplicaComponents
         Decided = new(core, oldBatches, batches, Agreement);
 
         // Status
-        Backlog = new(core, pages, machine, pending, Proposer, Decided, checkpointVotes);
+        Backlog = new(core.View, core.Marks, core.Mode, core.Log, pages, machine, pending, Proposer, Decided,
+            checkpointVotes);
         Status = new(core, machine, certificates, checkpointVotes, Bodies, Agreement);
 
         // Durability
         var disk = new DiskProgress(id, config, ports.Log, core.Mode);
         var bound = new BoundPrefix(core.View, core.Marks);
-        Mark = new(core, machine, disk);
-        var histories = new HistoryDigests(core, pages, machine);
+        Mark = new(core.Quorums, core.Clock, core.View, core.Wal, machine, disk);
+        var histories = new HistoryDigests(config, core.Marks, core.ReceiptKey, pages, machine);
         var diskReports = new DiskReports(core, histories, disk);
-        Durable = new(core, machine, leases, replies, disk, bound, Mark, diskReports);
-        var diskClaims = new DiskClaims(core, machine, histories, disk);
+        Durable = new(config, core.Clock, core.ReceiptKey, core.Voter, machine, leases, replies, disk, bound, Mark,
+            diskReports);
+        var diskClaims = new DiskClaims(core.N, machine, histories, disk);
         Sync = new(core, machine, disk, bound, Mark, diskReports, diskClaims, Durable);
-        CreditSender = new(core, machine, traffic, Credits, new Writeback(core, machine, disk, traffic, ports.Log));
+        var writeback = new Writeback(config, core.Clock, core.Host, machine, disk, traffic, ports.Log);
+        CreditSender = new(core, machine, traffic, Credits, writeback);
 
         // SystemOperations
         var systemRequests = new SystemRequests(core, pending, relay);
         Recoveries = new(core, machine, systemRequests, Proposer);
-        Space = new(core, machine, leases, systemRequests, Proposer);
+        Space = new(id, core.Clock, core.Inbox, machine, leases, systemRequests, Proposer);
         Versions = new(core, machine, Members, systemRequests, supported);
-        var statements = new ReservationStatements(core, Reservations, systemRequests);
+        var statements = new ReservationStatements(core.N, id, core.Quorums, core.Outbox, Reservations, systemRequests);
         MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries, Reservations,
             statements);
         Confirmation = new(core, machine, Members, pending, disk, Durable, Versions);
-        var system = new SystemOperations(core, machine, [Recoveries, Space, MemberChanges, statements, Versions]);
+        var system = new SystemOperations(core.Inbox, machine,
+            [Recoveries, Space, MemberChanges, statements, Versions]);
 
         // Clients
         var ordered = new OrderedRequests(core, machine, leases, pending, Authenticator, relay, replies, Durable);
@@ -93,13 +97,14 @@ internal sealed class ReplicaComponents
         var durableCheckpoints = new DurableCheckpoints(core, pages, machine, checkpointVotes, disk, diskReports);
         ICheckpointRule checkpointRule =
             Choose<ICheckpointRule>(new VotedCheckpoints(core, checkpointVotes), durableCheckpoints);
-        var provisional = new ProvisionalCheckpoint(core, machine, Sync, checkpointRule);
+        var provisional = new ProvisionalCheckpoint(core.Quorums, core.Marks, core.Mode, core.Wal, machine, Sync,
+            checkpointRule);
         var stable = new StableCheckpoints(core, pages, machine, checkpointVotes, certificates, sets, oldBatches,
             reproposals, Decided, Status, provisional, FetchAnswers);
         Checkpoints = new(core, pages, machine, checkpointVotes, certificates, Sync, stable, checkpointRule);
         Scrubber = new(core, pages, machine, Schedule, Status);
-        var installer = new StateInstaller(core, machine, pending, Proposer, Agreement, Durable, Sync, Recoveries,
-            Leases, provisional, stable);
+        var installer = new StateInstaller(core.N, core.Host, core.Events, machine, pending, Proposer, Agreement,
+            Durable, Sync, Recoveries, Leases, provisional, stable);
         Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer, checkpointRule);
 
         // Execution
@@ -107,17 +112,18 @@ internal sealed class ReplicaComponents
         var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system, complaints);
         Executor = new(core, pages, machine, retained, batches, disk, bound, Mark, reads, requests, Checkpoints,
             Scrubber, Credits, complaints);
-        CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor,
-            Choose<IClaimRule>(new MatchingClaims(core, retained), new ClaimsOfView(core)));
+        IClaimRule claimRule = Choose<IClaimRule>(new MatchingClaims(core.Quorums, core.View, core.Mode, retained),
+            new ClaimsOfView(core.View, core.Mode));
+        CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor, claimRule);
 
         // ViewChange
-        var proofs = new ViewChangeProofs(core);
+        var proofs = new ViewChangeProofs(core.Format, core.View, core.Keys);
         ViewChangeStore store = ViewChanges = new(core, proofs);
         IVoteHistory history = Choose<IVoteHistory>(
             new VoteHistory(core, pages, machine, sets, oldBatches, retained, batches, reproposals, Mark),
             new AcceptedHistory(core, pages, machine, sets, oldBatches, retained, certificates, batches));
         OwnViewChange = new(core, pages, machine, sets, retained, certificates, Sync, store, history);
-        ViewChangeReport = new(core);
+        ViewChangeReport = new(core.Clock, core.View, core.Events);
         var pendingStatus = new ViewChangeStatus(core, Decided, Status, store);
         ViewExit = new(core, certificates, Agreement, Decided, Schedule, Sync, proofs, store, history, OwnViewChange,
             pendingStatus, ViewChangeReport);
@@ -126,8 +132,8 @@ internal sealed class ReplicaComponents
         IViewStart start = Choose<IViewStart>(
             new ViewStart(core, pages, machine, retained, checkpointVotes, Sync, provisional, Transfers, CatchUp, store,
                 rollback),
-            new StableViewStart(core, pages, machine, retained, durableCheckpoints, Sync, Transfers, CatchUp,
-                rollback));
+            new StableViewStart(id, core.Marks, core.Wal, core.Events, pages, machine, retained, durableCheckpoints,
+                Sync, Transfers, CatchUp, rollback));
         var entry = new ViewEntry(core, machine, sets, pending, relay, Agreement, Proposer, Decided, Schedule, Sync,
             store, pendingStatus, ViewChangeReport, rollback, OwnViewChange, start);
         NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry, commitRule,
@@ -141,10 +147,10 @@ internal sealed class ReplicaComponents
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
         IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core, Fetch), new CrashRejoin(core));
         Queries = new(core, pages, machine, sets, retained, Proposer, rejoinRule);
-        var request = new OwnRecoveryRequest(core, machine, systemRequests, Router);
+        var request = new OwnRecoveryRequest(id, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
         LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor);
-        var forced = new ForcedRejoin(core, machine, retained, CatchUp);
+        var forced = new ForcedRejoin(core.N, id, core.Clock, core.Mode, machine, retained, CatchUp);
         Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced, rejoinRule);
 
         // Restart
@@ -156,8 +162,8 @@ internal sealed class ReplicaComponents
             CatchUp, votes);
 
         // Retransmission
-        var bulk = new BulkRetransmissions(core);
-        var sender = new BatchSender(core, bulk);
+        var bulk = new BulkRetransmissions(core.N, config, core.Clock, core.View);
+        var sender = new BatchSender(core.Format, core.Outbox, bulk);
         ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit, forced,
             new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
         PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender,

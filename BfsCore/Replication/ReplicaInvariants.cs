@@ -17,25 +17,32 @@ internal sealed class ReplicaInvariants(ReplicaComponents parts, PagedState page
     {
         (SeqNum executed, SeqNum committed, SeqNum stable) =
             (_machine.LastExecuted, _machine.LastCommitted, _core.Marks.Stable);
-        return executed < committed || executed > committed.Next
-            ? $"executed up to {executed}, committed up to {committed}: more than one is tentative"
-            : _machine.IsWhole && (stable > committed || !pages.HasCheckpoint(stable))
-            ? $"the stable checkpoint {stable} is not held, or above what committed"
-            : null;
+        if (executed < committed || executed > committed.Next)
+        {
+            return $"executed up to {executed}, committed up to {committed}: more than one is tentative";
+        }
+        return _machine.IsWhole && (stable > committed || !pages.HasCheckpoint(stable))
+            ? $"the stable checkpoint {stable} is not held, or above what committed" : null;
     }
 
     private string? OfView()
     {
         ViewState view = _core.View;
         SeqNum mark = parts.Mark.Seq;
-        return _core.Agenda.HasViewWork ? "something that is due has not taken effect"
-            : view.IsActive && view.Current.Value > 0 && view.NewViewMessage is null
-            ? $"{view.Current} was entered without a decision"
-            : !view.IsActive && parts.ViewChanges.Own.View > view.Current
-            ? $"it told others that it left for {parts.ViewChanges.Own.View}, and is in {view.Current}"
-            : view.IsActive && _machine.IsWhole && mark > _core.Marks.Low && !parts.Executor.TryFindOwn(mark, out _)
-            ? $"its mark says that {mark} is on the disks, and it knows no such batch"
-            : null;
+        if (_core.Agenda.HasViewWork)
+        {
+            return "something that is due has not taken effect";
+        }
+        if (view.IsActive && view.Current.Value > 0 && view.NewViewMessage is null)
+        {
+            return $"{view.Current} was entered without a decision";
+        }
+        if (!view.IsActive && parts.ViewChanges.Own.View > view.Current)
+        {
+            return $"it told others that it left for {parts.ViewChanges.Own.View}, and is in {view.Current}";
+        }
+        return view.IsActive && _machine.IsWhole && mark > _core.Marks.Low && !parts.Executor.TryFindOwn(mark, out _)
+            ? $"its mark says that {mark} is on the disks, and it knows no such batch" : null;
     }
 
     private string? OfMembers()

@@ -136,7 +136,11 @@ internal sealed unsafe class CheckpointChain : IDisposable
     {
         foreach (CheckpointCopies copies in _held)
         {
-            slot = copies != Newest ? copies.Find(page) : _epoch.IsModified(page) ? _epoch.SlotOf(page) : -1;
+            if (copies == Newest && !_epoch.IsModified(page))
+            {
+                continue;
+            }
+            slot = copies == Newest ? _epoch.SlotOf(page) : copies.Find(page);
             if (slot >= 0 && copies.IsInImage(slot))
             {
                 return copies;

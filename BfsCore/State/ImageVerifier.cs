@@ -75,7 +75,10 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
             return;
         }
         int count = (int)Math.Min(Fanout, memory.PageCount - first);
-        _family = _family.Length == 0 ? new byte[Fanout * PageBytes] : _family;
+        if (_family.Length == 0)
+        {
+            _family = new byte[Fanout * PageBytes];
+        }
         Span<byte> content = _family.AsSpan(0, count * PageBytes);
         if (!memory.Image!.TryRead(first, content))
         {

@@ -31,7 +31,10 @@ internal sealed class OperationBlocks
         (_memory, _digests, _count) = (memory, digests, count);
         _start = end - (count * ContentDigest.BlockBytes);
         BfsAssert.That(_start >= 0 && end <= memory.Length && count <= digests.Length);
-        _pages = _pages.Length < count ? new long[count] : _pages;
+        if (_pages.Length < count)
+        {
+            _pages = new long[count];
+        }
         _pages.AsSpan(0, count).Fill(NoPage);
     }
 

@@ -367,7 +367,8 @@ public sealed unsafe class PagedState : IDisposable
     /// <summary>The digest of a page's current content, which must be known.</summary>
     internal Digest CurrentPageDigest(long page)
     {
-        BfsAssert.That(TryGetDigest(page, out Digest digest));
+        bool isKnown = TryGetDigest(page, out Digest digest);
+        BfsAssert.That(isKnown);
         return digest;
     }
 

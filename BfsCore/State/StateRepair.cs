@@ -119,7 +119,10 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         foreach (PageSet changed in (ReadOnlySpan<PageSet>)[unsaved.Dirty, unsaved.Saving])
         {
             long other = changed.Next(from);
-            next = other >= 0 && (next < 0 || other < next) ? other : next;
+            if (other >= 0 && (next < 0 || other < next))
+            {
+                next = other;
+            }
         }
         return next;
     }

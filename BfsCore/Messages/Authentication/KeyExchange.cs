@@ -102,11 +102,18 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
         _verifiers.Remove(principal);
     }
 
-    private ReadOnlySpan<byte> PublicKeyOf(int principal) =>
-        _replaced.TryGetValue(principal, out ReadOnlyMemory<byte> key) ? key.Span
-        : principal < config.N
-            ? config.Replicas[principal].PublicKey.Span
-            : config.FindClient(new ClientId(principal)) is { } client ? client.PublicKey.Span : default;
+    private ReadOnlySpan<byte> PublicKeyOf(int principal)
+    {
+        if (_replaced.TryGetValue(principal, out ReadOnlyMemory<byte> key))
+        {
+            return key.Span;
+        }
+        if (principal < config.N)
+        {
+            return config.Replicas[principal].PublicKey.Span;
+        }
+        return config.FindClient(new ClientId(principal)) is { } client ? client.PublicKey.Span : default;
+    }
 
     private static void Wrap(ReadOnlySpan<byte> secret, int sender, int receiver, ulong counter, ReadOnlySpan<byte> key,
         Span<byte> wrapped)

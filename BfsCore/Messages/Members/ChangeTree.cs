@@ -149,7 +149,10 @@ internal sealed class ChangeTree
         _candidates.RemoveAll(link => link.IsFollowed);
         _candidates.AddRange(before.Where(link => link is { IsFollowed: false, IsAttached: true }));
         (_followed, _trunk) = (path, tip);
-        Head = Head.DescendsFrom(tip) ? Head : _candidates.Where(c => c.DescendsFrom(tip)).MaxBy(c => c.Number) ?? tip;
+        if (!Head.DescendsFrom(tip))
+        {
+            Head = _candidates.Where(c => c.DescendsFrom(tip)).MaxBy(c => c.Number) ?? tip;
+        }
         return gained;
     }
 

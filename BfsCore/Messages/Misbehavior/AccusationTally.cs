@@ -32,7 +32,10 @@ internal sealed class AccusationTally(int n)
 
     private ref Accusation EntryOf(int accused, Offense offense)
     {
-        _entries = _entries.Length > 0 ? _entries : new Accusation[n * Offenses.Count];
+        if (_entries.Length == 0)
+        {
+            _entries = new Accusation[n * Offenses.Count];
+        }
         return ref _entries[((int)offense * n) + accused];
     }
 }

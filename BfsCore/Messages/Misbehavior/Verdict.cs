@@ -70,8 +70,12 @@ internal sealed class Verdict
         Statement[] proofs = [.. statements.Where(s => s.Says.Offense.IsProvable() && !s.Says.IsRestored)];
         Statement[] ofMounts = [.. proofs.Where(s => s.Witness.MountPoint is not null)];
         Statement[] ofReplicas = [.. proofs.Where(s => s.Witness.Principal < _members.N)];
-        Accusation? proved = ofMounts.Length > 0 ? Merge(ofMounts, ofMounts.Sum(s => s.Says.Count))
-            : ofReplicas.Length >= _members.WeakQuorum ? ByCorrect([.. ofReplicas.Select(s => s.Says)]) : null;
+        Accusation? proved = ofMounts.Length switch
+        {
+            > 0 => Merge(ofMounts, ofMounts.Sum(s => s.Says.Count)),
+            _ when ofReplicas.Length >= _members.WeakQuorum => ByCorrect([.. ofReplicas.Select(s => s.Says)]),
+            _ => null,
+        };
         if (proved is { } proof)
         {
             Charge confirmed = ChargeOf(proof, isConfirmed: true, statements);
@@ -110,7 +114,8 @@ internal sealed class Verdict
         bool isOpen = recovered <= sum.LastNanos;
         long ends = sum.LastNanos + (isOpen ? Accusation.LifetimeNanos
             : Math.Clamp(sum.LastNanos - first, MinProbationNanos, MaxProbationNanos));
-        ChargeState state = isOpen ? ChargeState.Open : _nowNanos < ends ? ChargeState.Probation : ChargeState.Ended;
+        ChargeState afterRecovery = _nowNanos < ends ? ChargeState.Probation : ChargeState.Ended;
+        ChargeState state = isOpen ? ChargeState.Open : afterRecovery;
         return new Charge(sum.Accused, sum.Offense, isConfirmed, state, sum.Count, first, sum.LastNanos,
             isOpen ? 0 : recovered, ends, [.. statements.Select(s => s.Witness)]);
     }

@@ -110,7 +110,7 @@ internal static class ChangeEncoding
         change.Previous.Write(content.AsSpan(8));
         BinaryPrimitives.WriteInt32LittleEndian(content.AsSpan(40), change.Principal);
         BinaryPrimitives.WriteInt32LittleEndian(content.AsSpan(44), change.Port);
-        content[48] = (byte)((change.Revokes ? Revoked : 0) | (change.RootSquash ? RootSquash : 0));
+        content[48] = FlagsOf(change, Revoked, change.Revokes);
         (content[49], content[50]) = ((byte)host.Length, (byte)name.Length);
         (content[51], content[117]) = ((byte)change.AllowedUids.Count, (byte)change.AllowedGids.Count);
         change.PublicKey.Span.CopyTo(content.AsSpan(52));
@@ -206,10 +206,17 @@ internal static class ChangeEncoding
         change.Previous.Write(content.AsSpan(8));
         BinaryPrimitives.WriteInt32LittleEndian(content.AsSpan(40), ExtendedMark);
         content[44] = (byte)change.Kind;
-        content[45] = (byte)((change.RootSquash ? RootSquash : 0) | (change.ByOperators ? ByOperators : 0));
+        content[45] = FlagsOf(change, ByOperators, change.ByOperators);
         BinaryPrimitives.WriteUInt16LittleEndian(content.AsSpan(46), (ushort)content.Length);
         change.Cluster.Write(content.AsSpan(StubBytes));
         return content;
+    }
+
+    /// <summary>Root squash, and the one other flag that an encoding has.</summary>
+    private static byte FlagsOf(MemberChange change, byte other, bool hasOther)
+    {
+        byte flags = change.RootSquash ? RootSquash : default;
+        return hasOther ? (byte)(flags | other) : flags;
     }
 
     private static void WriteFields(BinaryWriter writer, MemberChange change)

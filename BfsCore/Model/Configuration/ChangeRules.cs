@@ -30,11 +30,16 @@ internal static class ChangeRules
         || change.Administrators.Keys.Select(a => a.PublicKey).Append(change.PublicKey).Append(change.InvitationKey)
             .All(key => key.IsEmpty || PublicKeys.IsOnCurve(key.Span));
 
-    private static string? OfPlace(MemberChange change, ClusterConfig members) =>
-        change.Principal < Limits.FirstClientId || change.Kind == ChangeKind.Address
-        ? (change.Principal < 0 || change.Principal >= members.N ? $"there is no replica {change.Principal}" : null)
-        : members.ClientIndex(new ClientId(change.Principal)) < 0 ? $"there is no place for a client {change.Principal}"
-        : null;
+    private static string? OfPlace(MemberChange change, ClusterConfig members)
+    {
+        if (change.Principal < Limits.FirstClientId || change.Kind == ChangeKind.Address)
+        {
+            return change.Principal < 0 || change.Principal >= members.N
+                ? $"there is no replica {change.Principal}" : null;
+        }
+        return members.ClientIndex(new ClientId(change.Principal)) < 0
+            ? $"there is no place for a client {change.Principal}" : null;
+    }
 
     private static string? OfSizes(MemberChange change)
     {
@@ -75,8 +80,12 @@ internal static class ChangeRules
     {
         ClientInfo client = members.Clients[members.ClientIndex(new ClientId(change.Principal))];
         // An identifier is never reused: a revoked client's requests may still execute.
-        return client.IsRevoked ? $"{client.Id} has been revoked, and is not used again"
-            : change.Revokes == client.PublicKey.IsEmpty
-            ? $"{client.Id} {(change.Revokes ? "does not exist" : "has a key")}" : null;
+        return (change.Revokes, client.PublicKey.IsEmpty) switch
+        {
+            _ when client.IsRevoked => $"{client.Id} has been revoked, and is not used again",
+            (true, true) => $"{client.Id} does not exist",
+            (false, false) => $"{client.Id} has a key",
+            _ => null,
+        };
     }
 }

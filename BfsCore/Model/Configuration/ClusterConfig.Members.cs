@@ -115,9 +115,14 @@ public sealed partial record ClusterConfig
     }
 
     /// <summary>Why the service's region cannot grow to this size, or null.</summary>
-    internal string? SizeProblem(long bytes) =>
-        bytes % 4096 != 0 || bytes > MaxServiceStateBytes ? "a size is a multiple of 4096 bytes, and at most 64 TiB"
-        : bytes <= SizeBytes ? $"the size is {SizeBytes} bytes already, and can only grow" : null;
+    internal string? SizeProblem(long bytes)
+    {
+        if (bytes % 4096 != 0 || bytes > MaxServiceStateBytes)
+        {
+            return "a size is a multiple of 4096 bytes, and at most 64 TiB";
+        }
+        return bytes <= SizeBytes ? $"the size is {SizeBytes} bytes already, and can only grow" : null;
+    }
 
     /// <summary>The change with this number, or null. There may be gaps.</summary>
     internal MemberChange? FindChange(long number)

@@ -309,9 +309,14 @@ public sealed partial record ClusterConfig
     /// A requester's index: clients first, then replicas, which have one slot each. Negative if there is no such
     /// principal or slot. Replicas make requests only in the mode with recovery.
     /// </summary>
-    public int RequesterIndex(ClientId id, int slot) =>
-        id.Value >= 0 && id.Value < N ? (slot == 0 && CanRecover ? Clients.Count + id.Value : -1)
-        : slot < SlotsPerClient ? ClientIndex(id) : -1;
+    public int RequesterIndex(ClientId id, int slot)
+    {
+        if (id.Value >= 0 && id.Value < N)
+        {
+            return slot == 0 && CanRecover ? Clients.Count + id.Value : -1;
+        }
+        return slot < SlotsPerClient ? ClientIndex(id) : -1;
+    }
 
     /// <summary>The requester with that index.</summary>
     public ClientId RequesterAt(int index) =>
@@ -328,10 +333,13 @@ public sealed partial record ClusterConfig
         {
             return "syncVotes needs durability \"disk\"";
         }
-        if (Mode == ClusterMode.NoRep ? N != 1 : F < 1 || N % ReplicasPerFault != 1 || N > Limits.MaxReplicas)
+        if (Mode == ClusterMode.NoRep && N != 1)
         {
-            return Mode == ClusterMode.NoRep ? "an unreplicated cluster has exactly one server"
-                : Tolerates == FaultModel.Crashes
+            return "an unreplicated cluster has exactly one server";
+        }
+        if (Mode != ClusterMode.NoRep && (F < 1 || N % ReplicasPerFault != 1 || N > Limits.MaxReplicas))
+        {
+            return Tolerates == FaultModel.Crashes
                 ? $"a crash-only cluster has 2f+1 replicas (3, 5, 7, ... up to {Limits.MaxReplicas}), not {N}"
                 : $"a cluster has 3f+1 replicas (4, 7, 10, ... up to {Limits.MaxReplicas}), not {N}";
         }

@@ -53,10 +53,13 @@ internal sealed record Refusal(RefusalReason Reason, string Message)
         {
             return new(RefusalReason.Expired, "this invitation has expired: ask for a new one");
         }
-        return change.Number == members.LastNumber + 1 && change.Previous == members.LastDigest ? null
-            : new(RefusalReason.Outdated, change.Number > members.LastNumber + 1
-                ? "this change follows one that the replicas have not confirmed: make it again"
-                : "somebody else changed the cluster after this change was proposed: make it again");
+        if (change.Number == members.LastNumber + 1 && change.Previous == members.LastDigest)
+        {
+            return null;
+        }
+        return new(RefusalReason.Outdated, change.Number > members.LastNumber + 1
+            ? "this change follows one that the replicas have not confirmed: make it again"
+            : "somebody else changed the cluster after this change was proposed: make it again");
     }
 
     private static Refusal? OfContent(MemberChange change, ClusterConfig members)

@@ -83,7 +83,10 @@ internal sealed class DurableCheckpoints(ReplicaCore core, PagedState pages, Sta
         (seq, digest) = (above, default);
         foreach ((SeqNum Seq, Digest Digest) notice in _notices)
         {
-            (seq, digest) = notice.Seq > seq ? notice : (seq, digest);
+            if (notice.Seq > seq)
+            {
+                (seq, digest) = notice;
+            }
         }
         return seq > above;
     }

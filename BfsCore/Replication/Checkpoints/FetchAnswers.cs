@@ -83,7 +83,10 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
 
     private void Answer(in Fetch fetch, int level, long nowMicros)
     {
-        _totalLimit = _totalLimit.Pages == pages.PageCount ? _totalLimit : TotalLimitFor(core.N, pages.PageCount);
+        if (_totalLimit.Pages != pages.PageCount)
+        {
+            _totalLimit = TotalLimitFor(core.N, pages.PageCount);
+        }
         _totalLimit.Budget.Give(pages.PagesModified - _pagesModified);
         _pagesModified = pages.PagesModified;
         int cost = FetchSources.CostOf(fetch.Mask);

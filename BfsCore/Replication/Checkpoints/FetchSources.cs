@@ -54,12 +54,11 @@ public sealed class FetchSources
             _liars &= ~holders;
         }
         ulong candidates = holders & ~_liars;
-        if (avoid is { } failed)
+        ulong others = avoid is { } failed ? holders & ~(1UL << failed.Value) : 0;
+        if (others != 0)
         {
-            ulong others = candidates & ~(1UL << failed.Value);
             // A suspect's reply may have been damaged in transit, while a silent source would be retried forever.
-            others = others != 0 ? others : holders & ~(1UL << failed.Value);
-            candidates = others != 0 ? others : candidates;
+            candidates = (others & ~_liars) != 0 ? others & ~_liars : others;
         }
         for (int i = 0; i < _sources.Length; i++)
         {

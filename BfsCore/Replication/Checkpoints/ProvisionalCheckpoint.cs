@@ -7,17 +7,18 @@ namespace BfsCore.Replication;
 /// decided by others, may begin before it. Such a checkpoint is provisional, and nobody is told what it contains, until
 /// a quorum has it stable (docs/internals/durability.md, "After a power failure").
 /// </summary>
-internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machine, LogSync sync, ICheckpointRule rule)
+internal sealed class ProvisionalCheckpoint(Quorums quorums, WaterMarks marks, ReplicaMode mode, WriteAheadLog wal,
+    StateMachine machine, LogSync sync, ICheckpointRule rule)
 {
     /// <summary>The other replicas that report it or a later one stable; one bit each.</summary>
     private ulong _stableAt;
 
-    private SeqNum Seq => core.Mode.Provisional;
+    private SeqNum Seq => mode.Provisional;
 
     /// <summary>A state that f+1 replicas vouch for is about to become this replica's.</summary>
     public void Adopt(SeqNum checkpoint)
     {
-        if (core.Mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal)
+        if (mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal)
         {
             Set(checkpoint);
         }
@@ -25,7 +26,7 @@ internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machi
 
     public void NoteStable(ReplicaId replica, SeqNum stable)
     {
-        if (core.Mode.IsProvisional && stable >= Seq)
+        if (mode.IsProvisional && stable >= Seq)
         {
             _stableAt |= 1UL << replica.Value;
             ConfirmIfStable();
@@ -34,8 +35,8 @@ internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machi
 
     public void ConfirmIfStable()
     {
-        if (core.Mode.IsProvisional && core.Marks.Stable >= Seq
-            && BitOperations.PopCount(_stableAt) >= core.Quorums.RestOfQuorum)
+        if (mode.IsProvisional && marks.Stable >= Seq
+            && BitOperations.PopCount(_stableAt) >= quorums.RestOfQuorum)
         {
             Set(default);
         }
@@ -50,14 +51,14 @@ internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machi
         }
         machine.DiscardCommitted(checkpoint.Next, Seq);
         sync.ForgetAbove(checkpoint);
-        Set(checkpoint > core.Marks.Stable ? checkpoint : default);
-        core.Wal.Mark(VoteRecordKind.Undone, checkpoint);
+        Set(checkpoint > marks.Stable ? checkpoint : default);
+        wal.Mark(VoteRecordKind.Undone, checkpoint);
     }
 
     private void Set(SeqNum checkpoint)
     {
-        core.Mode.SetProvisional(checkpoint);
+        mode.SetProvisional(checkpoint);
         _stableAt = 0;
-        core.Wal.Mark(VoteRecordKind.Provisional, checkpoint);
+        wal.Mark(VoteRecordKind.Provisional, checkpoint);
     }
 }

@@ -78,7 +78,10 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     /// <summary>Starts fetching a checkpoint, replacing any transfer in progress.</summary>
     public void Begin(SeqNum checkpoint, in Digest digest)
     {
-        _startMicros = _transfer is null ? core.NowMicros : _startMicros;
+        if (_transfer is null)
+        {
+            _startMicros = core.NowMicros;
+        }
         Begin(new StateTransfer(pages, checkpoint, digest, abandoned: _transfer));
     }
 

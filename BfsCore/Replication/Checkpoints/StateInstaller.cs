@@ -1,9 +1,9 @@
 namespace BfsCore.Replication;
 
 /// <summary>A fetched state is complete: brings everything that rested on the previous one up to date.</summary>
-internal sealed class StateInstaller(ReplicaCore core, StateMachine machine, PendingRequests pending, Proposer proposer,
-    Agreement agreement, DurableReplies durable, LogSync sync, RecoveryOperation recoveries, ClientLeases leases,
-    ProvisionalCheckpoint provisional, StableCheckpoints stable)
+internal sealed class StateInstaller(int n, HostCallbacks host, IReplicaEvents events, StateMachine machine,
+    PendingRequests pending, Proposer proposer, Agreement agreement, DurableReplies durable, LogSync sync,
+    RecoveryOperation recoveries, ClientLeases leases, ProvisionalCheckpoint provisional, StableCheckpoints stable)
 {
     public void Install(in StateTransferReport report)
     {
@@ -14,7 +14,7 @@ internal sealed class StateInstaller(ReplicaCore core, StateMachine machine, Pen
         machine.ContinueFrom(seq);
         proposer.SkipThrough(seq);
         pending.RemoveExecuted(machine.Replies);
-        for (int i = 0; i < core.N; i++)
+        for (int i = 0; i < n; i++)
         {
             // The state does not show for every system operation whether it was executed; its sender retries.
             pending.Remove(pending.Of(new ReplicaId(i)));
@@ -23,8 +23,8 @@ internal sealed class StateInstaller(ReplicaCore core, StateMachine machine, Pen
         sync.NoteFetched(seq);
         provisional.Adopt(seq);
         stable.MakeStable(seq);
-        core.Events.StateTransferEnded(report);
-        core.Host.StateTransferred?.Invoke(report);
+        events.StateTransferEnded(report);
+        host.StateTransferred?.Invoke(report);
         agreement.Recount();
     }
 }

@@ -166,7 +166,8 @@ public sealed class StateTransfer
     public void GiveUp(FetchItem item)
     {
         item.Fail();
-        BfsAssert.That(_asked.Remove(item));
+        bool wasAsked = _asked.Remove(item);
+        BfsAssert.That(wasAsked);
         _waiting.Push(item);
     }
 
@@ -184,7 +185,10 @@ public sealed class StateTransfer
         }
         _asked.Remove(item);
         MetaDataReceived++;
-        _rootDepth = item.Level == 0 ? depth : _rootDepth;
+        if (item.Level == 0)
+        {
+            _rootDepth = depth;
+        }
         ClearBeside(item.Depth, depth);
         Compare(depth, item.Index, message.Children);
         return new FetchAnswer(item, 1, Complete: true, false);

@@ -22,9 +22,11 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
     /// </summary>
     public void Consider(bool stuck)
     {
-        bool needed = machine.Diverged || core.Marks.Floor > machine.LastCommitted;
-        SeqNum beyond = needed ? new(Math.Max(core.Marks.Low.Value - 1, 0))
-            : stuck ? machine.LastCommitted : core.Marks.High;
+        SeqNum beyond = stuck ? machine.LastCommitted : core.Marks.High;
+        if (machine.Diverged || core.Marks.Floor > machine.LastCommitted)
+        {
+            beyond = new SeqNum(Math.Max(core.Marks.Low.Value - 1, 0));
+        }
         bool found = rule.TryFindTarget(beyond, out SeqNum seq, out Digest digest);
         if (_viewStart.Seq > seq)
         {

@@ -45,8 +45,7 @@ internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, L
     {
         while (core.DeferredReads.TryTake(machine.LastCommitted, out StoredRequest? stored))
         {
-            BfsAssert.That(Request.TryParse(stored.Message, core.Format, out Request request));
-            Execute(request, stored.ClientIndex);
+            Execute(Request.Parse(stored.Message, core.Format), stored.ClientIndex);
             core.Pool.Release(stored);
         }
     }
@@ -77,9 +76,13 @@ internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, L
         ReadOnlySpan<byte> result =
             machine.CompleteRead(length, whole: form == ReplyFlags.None, core.Counters, out Digest digest);
         bool tentative = machine.IsTentative;
-        replies.Send(client, request.Slot, request.Session, request.Timestamp,
-            form | (tentative ? ReplyFlags.Tentative : ReplyFlags.None), digest, machine.LastExecuted, result);
+        if (tentative)
+        {
+            form |= ReplyFlags.Tentative;
+            core.Counters.ReadTentatively++;
+        }
+        replies.Send(client, request.Slot, request.Session, request.Timestamp, form, digest, machine.LastExecuted,
+            result);
         core.Counters.ReadOnlyExecuted++;
-        core.Counters.ReadTentatively += tentative ? 1 : 0;
     }
 }

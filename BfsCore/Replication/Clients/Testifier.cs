@@ -68,9 +68,18 @@ internal sealed class Testifier(ReplicaCore core, StateMachine machine)
             return DropReason.UnknownClient;
         }
         (ulong session, long serial, long nextMicros) = _lastReports[client];
-        return !core.Keys.VerifyFromClient(client, report.Header, report.Mac) ? DropReason.BadMac
-            : session == core.Keys.ClientSession(client) && report.Serial <= serial ? DropReason.Duplicate
-            : core.NowMicros < nextMicros ? DropReason.OverBudget
-            : !report.DigestIsRight() ? DropReason.BadDigest : null;
+        if (!core.Keys.VerifyFromClient(client, report.Header, report.Mac))
+        {
+            return DropReason.BadMac;
+        }
+        if (session == core.Keys.ClientSession(client) && report.Serial <= serial)
+        {
+            return DropReason.Duplicate;
+        }
+        if (core.NowMicros < nextMicros)
+        {
+            return DropReason.OverBudget;
+        }
+        return report.DigestIsRight() ? null : DropReason.BadDigest;
     }
 }

@@ -14,8 +14,13 @@ internal sealed class Agenda
     public bool HasViewWork => _leave is not null || _viewChangeInput;
 
     /// <summary>The replica is to leave for this view; the highest posted one wins.</summary>
-    public void PostLeave(View view, ViewChangeReason reason) =>
-        _leave = _leave is null || view > _leave.Value.View ? (view, reason) : _leave;
+    public void PostLeave(View view, ViewChangeReason reason)
+    {
+        if (_leave is null || view > _leave.Value.View)
+        {
+            _leave = (view, reason);
+        }
+    }
 
     /// <summary>Something has arrived that may let a view change complete.</summary>
     public void PostViewChangeInput() => _viewChangeInput = true;

@@ -150,10 +150,8 @@ public sealed class CheckpointVotes
         {
             row.Votes.KeepOnly(replica);
         }
-        for (int i = 0; i < _announced.Length; i++)
-        {
-            _announced[i] = i / _rows.Length == replica.Value ? _announced[i] : default;
-        }
+        _announced.AsSpan(0, replica.Value * _rows.Length).Clear();
+        _announced.AsSpan((replica.Value + 1) * _rows.Length).Clear();
     }
 
     /// <summary>Discards all announcements, including this replica's.</summary>

@@ -53,8 +53,7 @@ internal sealed class DeferredReads(int places, RequestPool pool)
     {
         for (int i = 0; i < Count; i++)
         {
-            ref SeqNum from = ref _from[_order[i]];
-            from = from > last ? last : from;
+            _from[_order[i]] = SeqNum.Min(_from[_order[i]], last);
         }
     }
 }

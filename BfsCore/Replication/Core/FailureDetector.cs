@@ -34,7 +34,10 @@ internal sealed class FailureDetector(ReplicaId id, int n, Quorums quorums)
     /// </summary>
     public bool DetectPartition(long sinceMicros)
     {
-        _sinceMicros = _sinceMicros == 0 ? sinceMicros : _sinceMicros;
+        if (_sinceMicros == 0)
+        {
+            _sinceMicros = sinceMicros;
+        }
         return IsPartitioned = !HeardEnoughSince(_sinceMicros);
     }
 

@@ -29,7 +29,10 @@ internal sealed class Observations(ReplicaId id, ClusterConfig config, ReplicaCl
     {
         for (var seq = new SeqNum(1); seq.Value <= _members.LogSize; seq = seq.Next)
         {
-            _inheritedThrough = log.Find(seq) is null ? _inheritedThrough : SeqNum.Max(_inheritedThrough, seq);
+            if (log.Find(seq) is not null)
+            {
+                _inheritedThrough = SeqNum.Max(_inheritedThrough, seq);
+            }
         }
     }
 

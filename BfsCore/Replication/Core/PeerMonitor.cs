@@ -51,7 +51,10 @@ internal sealed class PeerMonitor(ReplicaId id, int n, IReplicaEvents events)
             return;
         }
         _checkedMicros = nowMicros;
-        _listeningSinceMicros = nowMicros - before > LostMicros / 2 ? nowMicros : _listeningSinceMicros;
+        if (nowMicros - before > LostMicros / 2)
+        {
+            _listeningSinceMicros = nowMicros;
+        }
         for (int i = 0; i < n; i++)
         {
             if (i != id.Value && (_lost & (1UL << i)) == 0

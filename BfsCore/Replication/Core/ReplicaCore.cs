@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The lowest layer of a replica, which every component may use: its identity, time, view, water marks and mode, the
-/// message log, and the ways in and out. It only connects these parts; each owns its state.
+/// The lowest layer of a replica: its identity, time, view, water marks and mode, the message log, and the ways in and
+/// out. It only connects these parts; each owns its state. A component that needs few of them takes those instead.
 /// </summary>
 internal sealed class ReplicaCore
 {

@@ -88,8 +88,10 @@ internal sealed class ReplicaMode(Quorums quorums)
     public void EndReplay() => IsReplaying = false;
 
     /// <summary>Between two inputs; null if the modes are legal.</summary>
-    public string? FirstIllegalCombination() =>
-        IsReplaying ? "it still replays its log"
-        : ColdRestart == ColdRestart.LeavingView ? "it has not left its view for a cold restart"
-        : null;
+    public string? FirstIllegalCombination() => this switch
+    {
+        { IsReplaying: true } => "it still replays its log",
+        { ColdRestart: ColdRestart.LeavingView } => "it has not left its view for a cold restart",
+        _ => null,
+    };
 }

@@ -3,7 +3,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>When a replica next checks its progress: soon after a change, with backoff while it is stuck.</summary>
-internal sealed class StatusSchedule(ReplicaCore core)
+internal sealed class StatusSchedule(ReplicaClock clock, ViewState view, LinkSurvey? links)
 {
     /// <summary>An idle replica still sends its status this often, in case it has missed something.</summary>
     public const long IdleStatusMicros = 1_000_000;
@@ -22,10 +22,10 @@ internal sealed class StatusSchedule(ReplicaCore core)
     public bool HasBackedOff => _intervalMicros > MinIntervalMicros;
     public bool HasBackedOffFully => _intervalMicros == MaxIntervalMicros;
 
-    public void Reset() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, core.NowMicros + MinIntervalMicros);
+    public void Reset() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, clock.Micros + MinIntervalMicros);
 
     /// <summary>Makes the next check due now.</summary>
-    public void Hasten() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, core.NowMicros);
+    public void Hasten() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, clock.Micros);
 
     public void NoteProgress() => _intervalMicros = MinIntervalMicros;
 
@@ -35,8 +35,9 @@ internal sealed class StatusSchedule(ReplicaCore core)
     public void ScheduleNext(bool idle)
     {
         _idle = idle;
-        DeadlineMicros = core.NowMicros + (idle ? Math.Max(IdleIntervalMicros, _intervalMicros)
-            : core.View.IsActive && core.Links is { AreQueueing: true } ? MaxIntervalMicros : _intervalMicros);
+        bool isCongested = !idle && view.IsActive && links is { AreQueueing: true };
+        long busyMicros = isCongested ? MaxIntervalMicros : _intervalMicros;
+        DeadlineMicros = clock.Micros + (idle ? Math.Max(IdleIntervalMicros, _intervalMicros) : busyMicros);
     }
 
     /// <summary>A message that may bring work ends idleness.</summary>
@@ -46,7 +47,7 @@ internal sealed class StatusSchedule(ReplicaCore core)
             or MessageTag.KeyRequest or MessageTag.MemberQuery))
         {
             _idle = false;
-            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + _intervalMicros);
+            DeadlineMicros = Math.Min(DeadlineMicros, clock.Micros + _intervalMicros);
         }
     }
 }

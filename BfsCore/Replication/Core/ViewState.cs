@@ -77,7 +77,7 @@ internal sealed class ViewState(ReplicaId id, ClusterConfig config)
     public void RetreatTo(View view)
     {
         LeaveFor(_revisited = view);
-        LastEntered = LastEntered < view ? LastEntered : view;
+        LastEntered = View.Min(LastEntered, view);
         Status = view.Value == 0 ? ViewStatus.Active : ViewStatus.Changing;
         DecidedThrough = default;
     }

@@ -148,8 +148,13 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     public void Leave() => _deadlineMicros = long.MaxValue;
 
     /// <summary>2f+1 replicas have moved to this view or a later one: starts the NEW-VIEW timer (§2.3.5).</summary>
-    public void ExpectNewView(long nowMicros) =>
-        _deadlineMicros = _deadlineMicros == long.MaxValue ? nowMicros + TimeoutMicros : _deadlineMicros;
+    public void ExpectNewView(long nowMicros)
+    {
+        if (_deadlineMicros == long.MaxValue)
+        {
+            _deadlineMicros = nowMicros + TimeoutMicros;
+        }
+    }
 
     public void Enter(View view, long nowMicros)
     {

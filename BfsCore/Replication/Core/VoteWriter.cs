@@ -32,7 +32,10 @@ internal sealed class VoteWriter(IVoteLog log, bool mayOmitBlocks = true)
             if (entry.Items[i].Body is { } body)
             {
                 ReadOnlySpan<Digest> digests = body.Blocks.AsSpan(0, body.BlockCount);
-                taken = taken < 0 && TryTakeBlocks(entry.Seq, body.Message, digests, size) ? i : taken;
+                if (taken < 0 && TryTakeBlocks(entry.Seq, body.Message, digests, size))
+                {
+                    taken = i;
+                }
                 size += SizeOf(body.Message, i == taken);
             }
         }
@@ -55,7 +58,10 @@ internal sealed class VoteWriter(IVoteLog log, bool mayOmitBlocks = true)
         int taken = -1;
         for (int i = 0; i < batch.Bodies.Count; i++)
         {
-            taken = taken < 0 && TryTakeBlocks(batch.Seq, batch.Bodies[i], [], size) ? i : taken;
+            if (taken < 0 && TryTakeBlocks(batch.Seq, batch.Bodies[i], [], size))
+            {
+                taken = i;
+            }
             size += SizeOf(batch.Bodies[i], i == taken);
         }
         Span<byte> record = log.Reserve(size);

@@ -45,5 +45,11 @@ internal sealed class WaterMarks(ClusterConfig config, SeqNum stable)
     public void LiftBound() => _recoveryBound = default;
 
     /// <summary>A certificate under the new keys has made a checkpoint at the bound stable.</summary>
-    public void LiftBoundIfStable() => _recoveryBound = Stable >= _recoveryBound ? default : _recoveryBound;
+    public void LiftBoundIfStable()
+    {
+        if (Stable >= _recoveryBound)
+        {
+            _recoveryBound = default;
+        }
+    }
 }

@@ -1,13 +1,13 @@
 namespace BfsCore.Replication;
 
 /// <summary>Counts the other replicas' ON-DISK reports, each once its history is known to be this replica's.</summary>
-internal sealed class DiskClaims(ReplicaCore core, StateMachine machine, HistoryDigests histories, DiskProgress disk)
+internal sealed class DiskClaims(int n, StateMachine machine, HistoryDigests histories, DiskProgress disk)
 {
     /// <summary>
     /// Per replica, the first and the last report about batches that have not committed here. The last alone might
     /// always be ahead.
     /// </summary>
-    private readonly (Report? First, Report? Last)[] _ahead = new (Report?, Report?)[core.N];
+    private readonly (Report? First, Report? Last)[] _ahead = new (Report?, Report?)[n];
 
     private readonly record struct Report(SeqNum Seq, Digest History);
 
@@ -29,7 +29,7 @@ internal sealed class DiskClaims(ReplicaCore core, StateMachine machine, History
     public bool CheckCommitted()
     {
         bool hasChecked = false;
-        for (int j = 0; j < core.N; j++)
+        for (int j = 0; j < n; j++)
         {
             while (_ahead[j].First is { } first && TryCheck(new ReplicaId(j), first))
             {

@@ -50,22 +50,26 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         (Own, Marked, Durable, _claims[self.Value]) = (committed, marked, marked, committed);
 
     /// <summary>Batches found in the log at startup have turned out to be committed.</summary>
-    public void Confirm(SeqNum committed) =>
-        Own = _claims[self.Value] = committed > Own ? committed : Own;
+    public void Confirm(SeqNum committed) => Own = _claims[self.Value] = SeqNum.Max(Own, committed);
 
     /// <summary>Rolls back: the batches committed above this number differ from the other replicas'.</summary>
     public void RollBack(SeqNum committed)
     {
-        Own = _claims[self.Value] = committed < Own ? committed : Own;
-        _sync = _sync is { } sync && sync.Committed > committed ? sync with { Committed = committed } : _sync;
+        Own = _claims[self.Value] = SeqNum.Min(Own, committed);
+        if (_sync is { } sync && sync.Committed > committed)
+        {
+            _sync = sync with { Committed = committed };
+        }
     }
 
     /// <summary>Discards what is known of the other replicas' disks above this number.</summary>
     public void ResetDurableAbove(SeqNum seq)
     {
-        Durable = seq < Durable ? seq : Durable;
-        Marked = seq < Marked ? seq : Marked;
-        _sync = _sync is { } sync && sync.Marked > seq ? sync with { Marked = seq } : _sync;
+        (Durable, Marked) = (SeqNum.Min(Durable, seq), SeqNum.Min(Marked, seq));
+        if (_sync is { } sync && sync.Marked > seq)
+        {
+            _sync = sync with { Marked = seq };
+        }
     }
 
     /// <summary>Registers a waiter for the batches through this number to reach the disk.</summary>
@@ -75,7 +79,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         if (seq > covered)
         {
             _wanted = _wanted.Last <= covered ? (seq, seq)
-                : (seq < _wanted.First ? seq : _wanted.First, seq > _wanted.Last ? seq : _wanted.Last);
+                : (SeqNum.Min(_wanted.First, seq), SeqNum.Max(_wanted.Last, seq));
         }
     }
 
@@ -90,7 +94,10 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         {
             _sync = (_syncsToDisk ? log.RequestSync() : 0, committed, marked, true);
             // Awaited numbers between the first and the last are not tracked: they are synced with the last.
-            _wanted.First = _wanted.First <= committed ? _wanted.Last : _wanted.First;
+            if (_wanted.First <= committed)
+            {
+                _wanted.First = _wanted.Last;
+            }
         }
     }
 
@@ -149,9 +156,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         _claims[self.Value] = Vouched;
         // An ON-DISK may be for batches that were only learned: where P is unproven, even those of all need a mark.
         SeqNum all = _quorums.NeedsMark && !config.Format.Signed ? default : Nth(_quorums.SufficientDisks);
-        SeqNum durable = !_syncsToDisk ? Own : all > Marked ? all : Marked;
-        durable = durable > Own ? Own : durable;
-        Durable = durable > Durable ? durable : Durable;
+        Durable = SeqNum.Max(Durable, _syncsToDisk ? SeqNum.Min(Own, SeqNum.Max(all, Marked)) : Own);
     }
 
     /// <summary>The highest number that the given count of replicas report having synced.</summary>
@@ -165,7 +170,10 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
             {
                 equal += other >= claim ? 1 : 0;
             }
-            highest = equal >= count && claim > highest ? claim : highest;
+            if (equal >= count && claim > highest)
+            {
+                highest = claim;
+            }
         }
         return highest;
     }

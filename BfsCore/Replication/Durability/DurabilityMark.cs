@@ -5,7 +5,8 @@ namespace BfsCore.Replication;
 /// replicas, with one missing, only this record can tell (docs/internals/durability.md, "What is on the disks"). It
 /// costs a second sync, so the last replicas are first given a moment to make it unnecessary.
 /// </summary>
-internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, DiskProgress disk)
+internal sealed class DurabilityMark(Quorums quorums, ReplicaClock clock, ViewState views, WriteAheadLog wal,
+    StateMachine machine, DiskProgress disk)
 {
     /// <summary>How long the last replicas are waited for.</summary>
     public const long LaggardMicros = 3_000;
@@ -25,7 +26,7 @@ internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, Dis
     /// The mark, if it is of the current view. An earlier one binds new views, but makes no batch durable: since then,
     /// a faulty primary may have had another batch pre-prepared in its place.
     /// </summary>
-    public SeqNum InCurrentView => core.View.Accepts(View) ? Seq : default;
+    public SeqNum InCurrentView => views.Accepts(View) ? Seq : default;
 
     public bool HasLaggards => _laggards != 0;
 
@@ -37,7 +38,7 @@ internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, Dis
     /// <param name="awaited">The lowest number that somebody waits for.</param>
     public void Advance(SeqNum? awaited)
     {
-        if (!core.Quorums.NeedsMark)
+        if (!quorums.NeedsMark)
         {
             return;
         }
@@ -48,19 +49,19 @@ internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, Dis
         {
             (_awaited, DeadlineMicros) = (next, long.MaxValue);
         }
-        if (next > quorum || quorum < Seq || InCurrentView >= next || !core.View.IsActive)
+        if (next > quorum || quorum < Seq || InCurrentView >= next || !views.IsActive)
         {
             DeadlineMicros = long.MaxValue;
             return;
         }
         ulong lacking = disk.Lacking(next);
-        if ((lacking & ~_laggards) != 0 && core.NowMicros < DeadlineMicros)
+        if ((lacking & ~_laggards) != 0 && clock.Micros < DeadlineMicros)
         {
-            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + LaggardMicros);
+            DeadlineMicros = Math.Min(DeadlineMicros, clock.Micros + LaggardMicros);
             return;
         }
         _laggards |= lacking;
-        (Seq, View, DeadlineMicros) = (quorum, core.View.Current, long.MaxValue);
+        (Seq, View, DeadlineMicros) = (quorum, views.Current, long.MaxValue);
         Log();
     }
 
@@ -77,5 +78,5 @@ internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, Dis
 
     public void Restore(SeqNum seq, View view) => (Seq, View) = (seq, view);
 
-    public void Log() => core.Wal.MarkIn(View, VoteRecordKind.Durable, Seq);
+    public void Log() => wal.MarkIn(View, VoteRecordKind.Durable, Seq);
 }

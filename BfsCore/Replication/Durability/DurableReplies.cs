@@ -6,8 +6,9 @@ namespace BfsCore.Replication;
 /// Delays the reply to a durable request until its batch is on disk. A first reply says that this disk binds it,
 /// and a client that has that from all replicas is done. A second one leaves when the batch is quorum-durable.
 /// </summary>
-internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, LeaseTable leases, ReplySender replies,
-    DiskProgress disk, BoundPrefix bound, DurabilityMark mark, DiskReports reports)
+internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, ReceiptKey receiptKey, Voter voter,
+    StateMachine machine, LeaseTable leases, ReplySender replies, DiskProgress disk, BoundPrefix bound,
+    DurabilityMark mark, DiskReports reports)
 {
     /// <summary>Stand for the last member change and the last checkpoint among the slots that wait.</summary>
     private const int MemberChangePlace = -1, CheckpointPlace = -2;
@@ -68,9 +69,9 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
             }
             else if (seq <= disk.Vouched && repliedMicros == 0)
             {
-                _waiting[place] = (seq, core.NowMicros);
-                _reportDeadlineMicros = Math.Min(_reportDeadlineMicros, core.NowMicros + DurabilityMark.LaggardMicros);
-                if (core.ReceiptKey.IsInUse && !bound.IsOfView)
+                _waiting[place] = (seq, clock.Micros);
+                _reportDeadlineMicros = Math.Min(_reportDeadlineMicros, clock.Micros + DurabilityMark.LaggardMicros);
+                if (receiptKey.IsInUse && !bound.IsOfView)
                 {
                     continue;
                 }
@@ -112,11 +113,11 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
 
     public void Tick()
     {
-        if (core.NowMicros >= _reportDeadlineMicros)
+        if (clock.Micros >= _reportDeadlineMicros)
         {
             ReportIfClientsWait();
         }
-        if (core.NowMicros >= mark.DeadlineMicros)
+        if (clock.Micros >= mark.DeadlineMicros)
         {
             mark.Advance(LowestAwaited);
         }
@@ -147,7 +148,7 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
         _waiting[place] = (seq, 0);
         disk.Want(seq);
         // The sync waits for the batch to commit.
-        core.Voter.FlushCommits();
+        voter.FlushCommits();
         if (place is MemberChangePlace or CheckpointPlace)
         {
             // This disk may have it already.
@@ -162,7 +163,7 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
         {
             return;
         }
-        (int client, int slot) = Math.DivRem(place, core.Config.SlotsPerClient);
+        (int client, int slot) = Math.DivRem(place, config.SlotsPerClient);
         if (machine.Replies.Compare(client, slot, request.Session, request.Timestamp) == 0)
         {
             replies.SendLast(client, slot, request.Session, request.Timestamp, onOwnDisk: _waiting.ContainsKey(place));
@@ -177,9 +178,9 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
         foreach ((_, long repliedMicros) in _waiting.Values.Where(w => w.RepliedMicros > 0))
         {
             long deadline = repliedMicros + DurabilityMark.LaggardMicros;
-            overdue |= deadline <= core.NowMicros;
+            overdue |= deadline <= clock.Micros;
             _reportDeadlineMicros =
-                Math.Min(_reportDeadlineMicros, deadline > core.NowMicros ? deadline : long.MaxValue);
+                Math.Min(_reportDeadlineMicros, deadline > clock.Micros ? deadline : long.MaxValue);
         }
         if (overdue)
         {

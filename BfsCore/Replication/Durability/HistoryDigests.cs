@@ -6,9 +6,10 @@ namespace BfsCore.Replication;
 /// Names the history that an ON-DISK is about. After a power failure, a faulty primary can begin one view with
 /// different histories at different replicas, and a mark must not rest on disks that have another.
 /// </summary>
-internal sealed class HistoryDigests(ReplicaCore core, PagedState pages, StateMachine machine)
+internal sealed class HistoryDigests(ClusterConfig config, WaterMarks marks, ReceiptKey receiptKey, PagedState pages,
+    StateMachine machine)
 {
-    private readonly byte[] _digests = new byte[core.Config.CheckpointPeriod * Digest.SizeBytes];
+    private readonly byte[] _digests = new byte[config.CheckpointPeriod * Digest.SizeBytes];
 
     /// <summary>
     /// The digest of the last checkpoint at or below a committed number, and of the batches since. Zero if that
@@ -16,8 +17,8 @@ internal sealed class HistoryDigests(ReplicaCore core, PagedState pages, StateMa
     /// </summary>
     public Digest Through(SeqNum seq)
     {
-        SeqNum checkpoint = core.Marks.CheckpointAfter(seq) - core.Config.CheckpointPeriod;
-        if (!core.ReceiptKey.IsInUse || checkpoint < core.Marks.Stable || !pages.HasCheckpoint(checkpoint))
+        SeqNum checkpoint = marks.CheckpointAfter(seq) - config.CheckpointPeriod;
+        if (!receiptKey.IsInUse || checkpoint < marks.Stable || !pages.HasCheckpoint(checkpoint))
         {
             return default;
         }

@@ -45,7 +45,10 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     public void NoteImageSaved(SeqNum checkpoint)
     {
         // Another state may have been fetched meanwhile.
-        _fetched = _fetched <= checkpoint ? default : _fetched;
+        if (_fetched <= checkpoint)
+        {
+            _fetched = default;
+        }
         disk.Want(checkpoint);
     }
 

@@ -4,8 +4,8 @@ namespace BfsCore.Replication;
 /// Has the data of paced requests written to the disk as it comes, so that neither a durable request nor a checkpoint
 /// finds much to flush. One step is being written while the next accumulates.
 /// </summary>
-internal sealed class Writeback(ReplicaCore core, StateMachine machine, DiskProgress disk, PacedTraffic traffic,
-    IVoteLog log)
+internal sealed class Writeback(ClusterConfig config, ReplicaClock clock, HostCallbacks host, StateMachine machine,
+    DiskProgress disk, PacedTraffic traffic, IVoteLog log)
 {
     /// <summary>A step is what the disk writes in this time, within the following bounds.</summary>
     private const long StepMicros = 100_000;
@@ -21,9 +21,9 @@ internal sealed class Writeback(ReplicaCore core, StateMachine machine, DiskProg
     /// <summary>How much more may be executed before the disk has caught up. Negative if it is far behind.</summary>
     public long RoomBytes => UsesDisk ? (2 * StepBytes) - UnwrittenBytes : long.MaxValue;
 
-    private bool UsesDisk => core.Config.Durability == Durability.Disk;
+    private bool UsesDisk => config.Durability == Durability.Disk;
 
-    private long StepBytes => _stepUnits * core.Host.CreditUnitBytes;
+    private long StepBytes => _stepUnits * host.CreditUnitBytes;
 
     private long UnwrittenBytes =>
         traffic.Through(machine.LastExecuted) - Math.Max(_written, traffic.Through(disk.Own));
@@ -34,7 +34,7 @@ internal sealed class Writeback(ReplicaCore core, StateMachine machine, DiskProg
         if (_step is { } step && log.Synced >= step.Number)
         {
             long units =
-                step.Bytes * StepMicros / Math.Max(1, core.NowMicros - step.SinceMicros) / core.Host.CreditUnitBytes;
+                step.Bytes * StepMicros / Math.Max(1, clock.Micros - step.SinceMicros) / host.CreditUnitBytes;
             _stepUnits = Math.Clamp((_stepUnits + units + 1) / 2, MinStepUnits, MaxStepUnits);
             (_step, _written) = (null, step.Through);
         }
@@ -44,7 +44,7 @@ internal sealed class Writeback(ReplicaCore core, StateMachine machine, DiskProg
     {
         if (_step is null && UsesDisk && UnwrittenBytes >= StepBytes)
         {
-            _step = (log.RequestSync(), traffic.Through(machine.LastExecuted), UnwrittenBytes, core.NowMicros);
+            _step = (log.RequestSync(), traffic.Through(machine.LastExecuted), UnwrittenBytes, clock.Micros);
             Poll();
         }
     }

@@ -129,7 +129,7 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
             pages.Operation.Clear();
             return;
         }
-        entry.ExecutedMicros = core.NowMicros;
+        entry.NoteExecuted(core.NowMicros);
         core.Counters.BatchesExecuted++;
         credits.OnExecuted(entry);
         complaints.OnBatchExecuted(entry);
@@ -142,7 +142,7 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
 
     private void ExecuteItem(LogEntry entry, in BatchItem item, long timeNanos, bool tentative)
     {
-        BfsAssert.That(entry.TryGetRequest(item, core.Format, out Request request));
+        Request request = Request.Parse(entry.RequestOf(item), core.Format);
         if (item.Body is { } body && item.InlineBytes == 0)
         {
             // Blocks that the service copies from the request need not be hashed again.

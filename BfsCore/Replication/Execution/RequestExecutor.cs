@@ -34,8 +34,11 @@ internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, Le
         bool waitsForDisks = durable.MustWait(request, place);
         if (leases.MayReply(place, leases.Executed(requester)) && !waitsForDisks)
         {
-            ReplyFlags flags =
-                replies.ChooseForm(replier, result.Length) | (tentative ? ReplyFlags.Tentative : ReplyFlags.None);
+            ReplyFlags flags = replies.ChooseForm(replier, result.Length);
+            if (tentative)
+            {
+                flags |= ReplyFlags.Tentative;
+            }
             replies.Send(requester, request.Slot, request.Session, request.Timestamp, flags, digest,
                 new SeqNum(machine.Replies.VerifierOf(requester, request.Slot)), result);
         }

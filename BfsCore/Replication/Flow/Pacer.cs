@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// while a quorum lacks credit. It also waits for other replicas, which may lie, but only for as long as it has not
 /// waited: the time in which paced requests flow is saved up as an allowance, which such waits spend.
 /// </summary>
-internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits credits)
+internal sealed class Pacer(ReplicaClock clock, HostCallbacks host, PacedTraffic traffic, Credits credits)
 {
     private const long MaxAllowanceMicros = Credits.ExpiryMicros;
 
@@ -34,7 +34,7 @@ internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits cred
     private (long From, long Until) _waitMicros;
     private long _chargedMicros;
 
-    private long Unit => core.Host.CreditUnitBytes;
+    private long Unit => host.CreditUnitBytes;
 
     /// <summary>When the next paced request may be ordered. Call only while one is waiting.</summary>
     public long NextDueMicros()
@@ -55,7 +55,7 @@ internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits cred
         {
             return 0;
         }
-        _waitMicros = (core.NowMicros, Math.Min(latest, core.NowMicros + _allowanceMicros));
+        _waitMicros = (clock.Micros, Math.Min(latest, clock.Micros + _allowanceMicros));
         return _waitMicros.Until;
     }
 
@@ -68,14 +68,14 @@ internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits cred
             return;
         }
         ChargeWait();
-        long flowed = Math.Min(core.NowMicros - _lastMicros - _chargedMicros, MaxSavedMicros * bytes / Unit);
+        long flowed = Math.Min(clock.Micros - _lastMicros - _chargedMicros, MaxSavedMicros * bytes / Unit);
         _allowanceMicros = Math.Min(_allowanceMicros + flowed, MaxAllowanceMicros);
-        (_lastMicros, _lastBytes, _chargedMicros) = (core.NowMicros, bytes, 0);
+        (_lastMicros, _lastBytes, _chargedMicros) = (clock.Micros, bytes, 0);
     }
 
     private void ChargeWait()
     {
-        long waited = Math.Max(0, Math.Min(core.NowMicros, _waitMicros.Until) - _waitMicros.From);
+        long waited = Math.Max(0, Math.Min(clock.Micros, _waitMicros.Until) - _waitMicros.From);
         _allowanceMicros -= waited;
         _chargedMicros += waited;
         _waitMicros = default;

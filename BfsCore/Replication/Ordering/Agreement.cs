@@ -188,7 +188,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         bool reproposed = prePrepare.IsReproposal;
         if (entry.Unconfirmed && !other)
         {
-            entry.Unconfirmed = false;
+            entry.Confirm();
             Advance(entry);
             return;
         }
@@ -224,7 +224,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     /// <summary>The same batch again, perhaps with right MACs. The primary is not about to replace it.</summary>
     private void Reauthenticate(LogEntry entry, in PrePrepare prePrepare)
     {
-        entry.IsDisputed = false;
+        entry.EndDispute();
         PrePrepare.EntryReader reader = prePrepare.Entries(core.Format);
         for (int i = 0; i < entry.ItemCount && reader.Next(); i++)
         {
@@ -274,7 +274,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             // A batch that arrives again after its commit says nothing about the primary's clock.
             time.Accept(prePrepare.TimeNanos, core.Clock.Now);
         }
-        entry.Flags = prePrepare.Flags;
+        entry.AdoptFlags(prePrepare.Flags);
         Receipts.Collect(entry.Receipts, prePrepare.Primary, prePrepare.Authenticator);
         IncompleteBatches++;
         awaitingKeys.AddFrom(entry);
@@ -319,7 +319,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         {
             return;
         }
-        (entry.PrePrepared, entry.PrePreparedMicros) = (true, core.NowMicros);
+        entry.MarkPrePrepared(core.NowMicros);
         IncompleteBatches--;
         awaitingKeys.AddFrom(entry);
         CastFirstVote(Ballot.Prepare, entry);
@@ -381,8 +381,11 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             // The PRE-PREPARE is the primary's vote. What a NEW-VIEW decided has a certificate of its own.
             if (entry.HasPrePrepare && !core.View.IsPrimary && entry.Seq > core.View.DecidedThrough)
             {
-                entry.Unconfirmed = entry.PrePrepared;
-                if (!entry.PrePrepared)
+                if (entry.PrePrepared)
+                {
+                    entry.AwaitConfirmation();
+                }
+                else
                 {
                     entry.DropPrePrepare(core.Pool);
                     IncompleteBatches--;

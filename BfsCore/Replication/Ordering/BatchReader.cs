@@ -69,13 +69,14 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
             return;
         }
         OldBatch batch = oldBatches.Find(entry.Seq, digest)!;
-        BfsAssert.That(PrePrepare.TryParse(batch.PrePrepare, core.Format, out PrePrepare prePrepare)
-            && TryRead(entry, prePrepare));
+        bool isValid = PrePrepare.TryParse(batch.PrePrepare, core.Format, out PrePrepare prePrepare)
+            && TryRead(entry, prePrepare);
+        BfsAssert.That(isValid);
         RestoreBodies(entry, batch);
         // What a NEW-VIEW decided is never re-proposed; whoever sent the batch may have made up its header.
         if (entry.Seq > core.View.DecidedThrough && prePrepare.View == core.View.Current)
         {
-            entry.Flags = prePrepare.Flags;
+            entry.AdoptFlags(prePrepare.Flags);
         }
     }
 
@@ -88,7 +89,7 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
             item.Authentic = true;
             if (item.InlineBytes == 0)
             {
-                BfsAssert.That(Request.TryParse(batch.Bodies[body++], core.Format, out Request request));
+                Request request = Request.Parse(batch.Bodies[body++], core.Format);
                 // No digest covers the client that the PRE-PREPARE names; one covers the request itself.
                 item.ClientIndex = core.Config.RequesterIndex(request.Client, request.Slot);
                 item.Slot = request.Slot;

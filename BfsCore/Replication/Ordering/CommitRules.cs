@@ -37,20 +37,20 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
         {
             if (core.Format.Signed)
             {
-                entry.Certificate = PreparedCertificates.Make(core, entry);
+                entry.KeepCertificate(PreparedCertificates.Make(core, entry));
             }
             else if (core.ReceiptEra.HasBegun)
             {
                 Receipts.Set(entry.Receipts, core.Id, ulong.MaxValue);
             }
-            entry.Prepared = true;
+            entry.MarkPrepared();
             machine.NotePrepared(entry.Seq);
             bool backupsWait = entry.IsRevocable && core.View.IsPrimary;
             core.Voter.Cast(Ballot.Commit, entry, piggyback: !backupsWait);
         }
         if (entry.Prepared && !entry.Committed && entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum)
         {
-            entry.Committed = true;
+            entry.MarkCommitted();
             core.Observations.CheckCommits(entry);
         }
     }
@@ -100,7 +100,7 @@ internal sealed class TwoPhases(ReplicaCore core, StateMachine machine) : ICommi
             && (entry.Prepares.Count(entry.Digest, uncounted) >= core.Quorums.RestOfQuorum
                 || entry.Commits.Count(entry.Digest) > 0))
         {
-            entry.Prepared = entry.Committed = true;
+            entry.MarkCommitted();
         }
     }
 

@@ -69,7 +69,7 @@ internal sealed class DecidedBatches(ReplicaCore core, OldBatches oldBatches, Ba
         }
         LogEntry entry = core.Log.GetOrAdd(seq, core.View.Current);
         batches.Restore(entry, digest);
-        entry.PrePrepared = true;
+        entry.MarkPrePrepared();
         agreement.CastFirstVote(Ballot.Prepare, entry, piggyback: false);
     }
 }

@@ -41,7 +41,7 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     {
         if (entry.HasPrePrepare && !entry.Complete)
         {
-            entry.MissingSinceMicros = core.NowMicros;
+            entry.NoteMissing(core.NowMicros);
             DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + WaitMicros);
         }
     }

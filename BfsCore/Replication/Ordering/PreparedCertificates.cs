@@ -38,7 +38,8 @@ internal static class PreparedCertificates
         {
             return Certificate.WritePrePrepare(certificate, prePrepare.Header, prePrepare.Authenticator);
         }
-        BfsAssert.That(core.View.TryGetNewView(out NewView newView) && newView.View == entry.View);
+        bool isDecided = core.View.TryGetNewView(out NewView newView);
+        BfsAssert.That(isDecided && newView.View == entry.View);
         Span<byte> header = stackalloc byte[PrePrepare.HeaderBytes];
         NewView.PrePrepareHeader(header, core.Format, entry.View, entry.Seq, entry.Digest);
         return Certificate.WritePrePrepare(certificate, header,

@@ -111,8 +111,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
     {
         BfsAssert.That(!entry.Prepared);
         PrePrepareFlags flags = entry.Flags | PrePrepareFlags.Anew;
-        entry.DropPrePrepare(core.Pool);
-        entry.PrePrepared = false;
+        entry.Withdraw(core.Pool);
         var batch = new BatchBuilder(core.Config, core.Format, entry);
         foreach (StoredRequest request in requests)
         {
@@ -157,7 +156,10 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
                 continue;
             }
             long due = request.OrderableMicros == 0 ? 0 : request.OrderableMicros + MissingBodies.WaitMicros;
-            due = due <= core.NowMicros && PacedTraffic.IsPaced(request) ? pacer.NextDueMicros() : due;
+            if (due <= core.NowMicros && PacedTraffic.IsPaced(request))
+            {
+                due = pacer.NextDueMicros();
+            }
             if (due <= core.NowMicros)
             {
                 return true;
@@ -285,7 +287,8 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         int size = PrePrepare.WriteHeader(message, core.Format, core.View.Current, entry.Seq, timeNanos, digest,
             entry.ItemCount, core.Id, batch.PayloadBytes, flags);
         entry.SetPrePrepare(size, digest, timeNanos);
-        (entry.Flags, entry.PrePrepared) = (flags, true);
+        entry.AdoptFlags(flags);
+        entry.MarkPrePrepared();
         core.Outbox.Authenticate(message[..size], PrePrepare.HeaderBytes);
         pacer.OnProposed(entry);
         agreement.CastFirstVote(Ballot.Proposal, entry);

@@ -103,7 +103,7 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
         }
         if (entry.RejectedSinceMicros == 0)
         {
-            entry.RejectedSinceMicros = core.NowMicros;
+            entry.NoteRejected(core.NowMicros);
         }
         else if (core.NowMicros - entry.RejectedSinceMicros >= GraceMicros)
         {

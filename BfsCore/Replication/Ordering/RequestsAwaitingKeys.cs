@@ -48,8 +48,7 @@ internal sealed class RequestsAwaitingKeys(ReplicaCore core, RequestAuthenticato
         {
             (int client, byte[] message, _) = _requests[0];
             _requests.RemoveAt(0);
-            BfsAssert.That(Request.TryParse(message, core.Format, out Request request));
-            authenticator.Suspect(client, request);
+            authenticator.Suspect(client, Request.Parse(message, core.Format));
         }
     }
 

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 /// An operator has told a non-voting replica to vote anyway. It first listens, and learns whatever any other replica
 /// has committed, until nothing new has come for a while.
 /// </summary>
-internal sealed class ForcedRejoin(ReplicaCore core, StateMachine machine, RetainedBatches retained, CatchUp catchUp)
+internal sealed class ForcedRejoin(int n, ReplicaId id, ReplicaClock clock, ReplicaMode mode, StateMachine machine,
+    RetainedBatches retained, CatchUp catchUp)
 {
     private const long QuietMicros = 2_000_000;
 
@@ -26,12 +27,12 @@ internal sealed class ForcedRejoin(ReplicaCore core, StateMachine machine, Retai
     {
         // What it has retained may be all that is left.
         catchUp.ExecuteLogged(retained, retained.Last);
-        _lastProgress = (machine.LastCommitted, core.NowMicros);
+        _lastProgress = (machine.LastCommitted, clock.Micros);
     }
 
     public void NoteStatus(ReplicaId replica, View view, SeqNum committed)
     {
-        if (core.Mode.IsListening)
+        if (mode.IsListening)
         {
             ulong bit = 1UL << replica.Value;
             _heard |= bit;
@@ -47,13 +48,13 @@ internal sealed class ForcedRejoin(ReplicaCore core, StateMachine machine, Retai
     /// <returns>Whether it has listened enough. A blank replica would outvote one that is ahead, so it waits.</returns>
     public bool Tick()
     {
-        bool blank = core.Mode.IsBlank;
+        bool blank = mode.IsBlank;
         if (machine.LastCommitted != _lastProgress.Committed || !machine.IsReady || (blank && _ahead != 0))
         {
-            _lastProgress = (machine.LastCommitted, core.NowMicros);
+            _lastProgress = (machine.LastCommitted, clock.Micros);
             return false;
         }
-        bool absent = blank && (_heard | (1UL << core.Id.Value)) != (1UL << core.N) - 1;
-        return core.NowMicros - _lastProgress.Micros >= (absent ? QuietWithAbsentMicros : QuietMicros);
+        bool absent = blank && (_heard | (1UL << id.Value)) != (1UL << n) - 1;
+        return clock.Micros - _lastProgress.Micros >= (absent ? QuietWithAbsentMicros : QuietMicros);
     }
 }

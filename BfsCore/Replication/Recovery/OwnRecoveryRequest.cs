@@ -3,7 +3,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>This replica's recovery request (§4.3.2), and where it was executed.</summary>
-internal sealed class OwnRecoveryRequest(ReplicaCore core, StateMachine machine, SystemRequests requests,
+internal sealed class OwnRecoveryRequest(ReplicaId id, StateMachine machine, SystemRequests requests,
     RequestRouter router)
 {
     private byte[] _message = [];
@@ -13,7 +13,7 @@ internal sealed class OwnRecoveryRequest(ReplicaCore core, StateMachine machine,
 
     /// <summary>What the state says of it; null if it has not been executed here, or fetched.</summary>
     public ReplyTable.Recovery? Executed =>
-        Counter > 0 && machine.IsWhole && machine.Replies.LastRecovery(core.Id) is var own && own.Counter == Counter
+        Counter > 0 && machine.IsWhole && machine.Replies.LastRecovery(id) is var own && own.Counter == Counter
             ? own : null;
 
     public void Write(SeqNum bound)

@@ -185,8 +185,11 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
 
     private View LeaveForUnusedView(StableEstimate others)
     {
-        View view = (others.HighestView > core.View.Current ? others.HighestView : core.View.Current).Next;
-        view = view.Primary(core.N) == core.Id ? view.Next : view;
+        View view = View.Max(others.HighestView, core.View.Current).Next;
+        if (view.Primary(core.N) == core.Id)
+        {
+            view = view.Next;
+        }
         core.Ports.Store.SaveView(view);
         core.Agenda.PostLeave(view, ViewChangeReason.Forgotten);
         return view;

@@ -32,11 +32,11 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
         int j = replica.Value;
         ulong bit = 1UL << j;
         bool first = (_answered & bit) == 0;
-        _checkpoint[j] = first || checkpoint < _checkpoint[j] ? checkpoint : _checkpoint[j];
-        _prepared[j] = first || prepared > _prepared[j] ? prepared : _prepared[j];
+        _checkpoint[j] = first ? checkpoint : SeqNum.Min(_checkpoint[j], checkpoint);
+        _prepared[j] = first ? prepared : SeqNum.Max(_prepared[j], prepared);
         _view[j] = view;
         _answered |= bit;
-        HighestView = view > HighestView ? view : HighestView;
+        HighestView = View.Max(HighestView, view);
         _nonVoting = silent ? _nonVoting | bit : _nonVoting & ~bit;
         _voting = silent ? _voting & ~bit : _voting | bit;
         _blank = checkpoint.Value == 0 && prepared.Value == 0 && view.Value == 0 ? _blank | bit : _blank & ~bit;

@@ -36,12 +36,18 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
         for (int i = 0; i < pages.CheckpointCount; i++)
         {
             SeqNum seq = pages.CheckpointAt(i);
-            checkpoint = seq <= machine.LastCommitted ? SeqNum.Max(checkpoint, seq) : checkpoint;
+            if (seq <= machine.LastCommitted)
+            {
+                checkpoint = SeqNum.Max(checkpoint, seq);
+            }
         }
         for (SeqNum seq = prepared.Next; seq <= core.Marks.High; seq = seq.Next)
         {
             bool isReported = rule.ReportedVotesAreHistory && sets.HasPrepared(seq);
-            prepared = core.Log.Find(seq) is { Prepared: true } || isReported ? seq : prepared;
+            if (core.Log.Find(seq) is { Prepared: true } || isReported)
+            {
+                prepared = seq;
+            }
         }
         return (checkpoint, SeqNum.Max(prepared, retained.Last));
     }

@@ -47,9 +47,12 @@ internal sealed class ClientPenalty
     /// <summary>Whether it may be asked for a signature again.</summary>
     public bool TryDemand(long nowMicros, long intervalMicros)
     {
-        bool due = nowMicros - _lastDemandMicros >= intervalMicros;
-        _lastDemandMicros = due ? nowMicros : _lastDemandMicros;
-        return due;
+        if (nowMicros - _lastDemandMicros < intervalMicros)
+        {
+            return false;
+        }
+        _lastDemandMicros = nowMicros;
+        return true;
     }
 
     /// <summary>New keys end a suspicion, with exponential backoff.</summary>

@@ -31,8 +31,11 @@ internal sealed class ReplySender(ReplicaCore core, StateMachine machine)
             // It would count for the next view, which may have the request in another batch than this disk has.
             return;
         }
-        ReplyFlags flags = (machine.IsTentativeReply(client, slot) ? ReplyFlags.Tentative : ReplyFlags.None)
-            | (onOwnDisk ? ReplyFlags.OwnDisk : ReplyFlags.None);
+        ReplyFlags flags = onOwnDisk ? ReplyFlags.OwnDisk : ReplyFlags.None;
+        if (machine.IsTentativeReply(client, slot))
+        {
+            flags |= ReplyFlags.Tentative;
+        }
         ReplyTable replies = machine.Replies;
         Send(client, slot, session, timestamp, flags, replies.Last(client, slot).ResultDigest,
             new SeqNum(replies.VerifierOf(client, slot)), replies.Result(client, slot));

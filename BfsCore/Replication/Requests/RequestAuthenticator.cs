@@ -71,7 +71,7 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
         {
             return true;
         }
-        BfsAssert.That(Request.TryParse(request.Message, core.Format, out Request message));
+        Request message = Request.Parse(request.Message, core.Format);
         pending.NoteSignature(request, VerifySignature(message));
         if (!request.Proven)
         {

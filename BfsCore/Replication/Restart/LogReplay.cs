@@ -25,7 +25,10 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
         core.Ports.Log.Read(record =>
         {
             records++;
-            damaged += VoteRecord.TryParse(record, out VoteRecord parsed) && Apply(parsed) ? 0 : 1;
+            if (!VoteRecord.TryParse(record, out VoteRecord parsed) || !Apply(parsed))
+            {
+                damaged++;
+            }
         });
         // A checkpoint is logged as stable before it is saved: a log that lacks the image's is an old copy.
         if (lostVotes || (records > 0 && core.Marks.Floor < image))

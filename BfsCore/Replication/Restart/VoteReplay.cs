@@ -198,13 +198,16 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
             // With the message, the next generation of the log has the flags too.
             reproposal.Message.CopyTo(entry.PrePrepareBuffer(reproposal.Message.Length));
             entry.SetPrePrepare(reproposal.Message.Length, voted.Digest, reproposal.TimeNanos);
-            entry.Flags = reproposal.Flags;
+            entry.AdoptFlags(reproposal.Flags);
         }
-        entry.PrePrepared = true;
-        entry.Prepared |= voted.Prepared;
+        entry.MarkPrePrepared();
+        if (voted.Prepared)
+        {
+            entry.MarkPrepared();
+        }
         if (core.Format.Signed)
         {
-            entry.Certificate = voted.Proof;
+            entry.KeepCertificate(voted.Proof);
         }
         else
         {

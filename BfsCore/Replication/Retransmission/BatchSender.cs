@@ -3,7 +3,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>Sends a batch whole, with its separately transmitted requests, in one BATCH message.</summary>
-internal sealed class BatchSender(ReplicaCore core, BulkRetransmissions bulk)
+internal sealed class BatchSender(MessageFormat format, Outbox outbox, BulkRetransmissions bulk)
 {
     private readonly byte[] _message = new byte[BulkLimits.MaxMessageBytes];
 
@@ -11,7 +11,7 @@ internal sealed class BatchSender(ReplicaCore core, BulkRetransmissions bulk)
     /// <returns>False if the receiver's budget is used up.</returns>
     public bool Send(ReplicaId to, OldBatch batch, bool isUrgent = false)
     {
-        bool isBulk = batch.Bodies.Any(body => Request.TryParse(body, core.Format, out Request r) && r.IsBulk);
+        bool isBulk = batch.Bodies.Any(body => Request.TryParse(body, format, out Request r) && r.IsBulk);
         return MaySend(to, batch.Digest, batch.WholeBytes, isBulk, isUrgent)
             && Forward(to, BatchMessage.Write(_message, batch.Seq, batch.PrePrepare, batch.Bodies), isBulk);
     }
@@ -42,9 +42,9 @@ internal sealed class BatchSender(ReplicaCore core, BulkRetransmissions bulk)
     {
         if (!isBulk)
         {
-            return core.Outbox.ForwardAgain(to, _message.AsSpan(0, sizeBytes));
+            return outbox.ForwardAgain(to, _message.AsSpan(0, sizeBytes));
         }
-        core.Outbox.Forward(to, _message.AsSpan(0, sizeBytes));
+        outbox.Forward(to, _message.AsSpan(0, sizeBytes));
         return true;
     }
 }

@@ -79,7 +79,10 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             long next = _waiting.Count > 0 && _quietUntilMicros > _nowMicros ? _quietUntilMicros : long.MaxValue;
             foreach (LeaseHolder holder in _holders)
             {
-                next = holder.IsAcknowledged ? next : Math.Min(next, Math.Min(holder.ResendMicros, holder.UntilMicros));
+                if (!holder.IsAcknowledged)
+                {
+                    next = Math.Min(next, Math.Min(holder.ResendMicros, holder.UntilMicros));
+                }
             }
             return next;
         }
@@ -136,7 +139,10 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             {
                 holder.IsSlow |= ExceedsDelayBudget(holder);
             }
-            holder.UntilMicros = grants && holder.IsAcknowledged && !holder.IsSlow ? long.MaxValue : holder.UntilMicros;
+            if (grants && holder.IsAcknowledged && !holder.IsSlow)
+            {
+                holder.UntilMicros = long.MaxValue;
+            }
         }
         else if (!holder.MayCacheAnyPart)
         {
@@ -183,7 +189,10 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             return default;
         }
         // Every later operation depends on one that has seen all parts.
-        _everything = _parts.IsAll || _parts.IsAllCopied ? _changes : _everything;
+        if (_parts.IsAll || _parts.IsAllCopied)
+        {
+            _everything = _changes;
+        }
         return Settle(awaited);
     }
 
@@ -265,7 +274,10 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     /// <summary>Queues an invalidation. It is sent at the end of this wake-up, coalesced with later ones.</summary>
     private void Invalidate(LeaseHolder holder, int part)
     {
-        holder.PendingSinceMicros = holder.IsAcknowledged ? _nowMicros : holder.PendingSinceMicros;
+        if (holder.IsAcknowledged)
+        {
+            holder.PendingSinceMicros = _nowMicros;
+        }
         holder.Invalidate(_changes, part);
         holder.ResendMicros = _nowMicros;
     }
@@ -357,8 +369,8 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         if (!holder.IsAcknowledged || holder.IsSlow)
         {
             // Penalties are forgotten after a lease that outlasted the longest.
-            refusal = _nowMicros - holder.BeganMicros > MaxRefusalMicros ? 0 : refusal;
-            refusal = Math.Clamp(4 * refusal, RefusalMicros, MaxRefusalMicros);
+            bool isForgotten = _nowMicros - holder.BeganMicros > MaxRefusalMicros;
+            refusal = isForgotten ? RefusalMicros : Math.Clamp(4 * refusal, RefusalMicros, MaxRefusalMicros);
             _refusedUntilMicros[holder.Client] = _nowMicros + refusal;
         }
         else if (_nowMicros - holder.BeganMicros >= refusal)

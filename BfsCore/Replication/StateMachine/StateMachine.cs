@@ -131,21 +131,18 @@ internal sealed class StateMachine
     }
 
     /// <summary>No read may be answered from a state before this one.</summary>
-    public void RaiseReadsFrom(SeqNum seq) => ReadsFrom = seq > ReadsFrom ? seq : ReadsFrom;
+    public void RaiseReadsFrom(SeqNum seq) => ReadsFrom = SeqNum.Max(ReadsFrom, seq);
 
     /// <summary>A batch has prepared here.</summary>
     public void NotePrepared(SeqNum seq)
     {
-        _readsFromOwn = seq > _readsFromOwn ? seq : _readsFromOwn;
+        _readsFromOwn = SeqNum.Max(_readsFromOwn, seq);
         RaiseReadsFrom(seq);
     }
 
     /// <summary>Caps the read bound: every committed batch is in the new view, or below its start (§3.2.4).</summary>
-    public void ExpectNothingAbove(SeqNum last)
-    {
-        ReadsFrom = ReadsFrom > last ? last : ReadsFrom;
-        _readsFromOwn = _readsFromOwn > last ? last : _readsFromOwn;
-    }
+    public void ExpectNothingAbove(SeqNum last) =>
+        (ReadsFrom, _readsFromOwn) = (SeqNum.Min(ReadsFrom, last), SeqNum.Min(_readsFromOwn, last));
 
     /// <summary>Drops the part of the read bound that dates from before this replica started.</summary>
     public void ResetReadBound() => ReadsFrom = _readsFromOwn;
@@ -162,6 +159,9 @@ internal sealed class StateMachine
     /// <summary>
     /// Opens the service, or tells it that the state was replaced. A damaged page marks the state diverged.
     /// </summary>
+    private long RecordedSizeBytes =>
+        _config.Founding.SizeProblem(Replies.GrownBytes) is null ? Replies.GrownBytes : _config.ServiceStateBytes;
+
     private void OpenService()
     {
         try
@@ -169,9 +169,7 @@ internal sealed class StateMachine
             RequireKnownVersion();
             _members.Follow(Replies.Members.Digest);
             // While a change is missing, those in force may be of another history: the state's own record has to do.
-            OpenRegion(_members.Missing.IsZero ? _members.InForce.SizeBytes
-                : _config.Founding.SizeProblem(Replies.GrownBytes) is null ? Replies.GrownBytes
-                : _config.ServiceStateBytes);
+            OpenRegion(_members.Missing.IsZero ? _members.InForce.SizeBytes : RecordedSizeBytes);
             if (_isOpen)
             {
                 _service.StateReplaced();
@@ -258,7 +256,10 @@ internal sealed class StateMachine
         SeqNum last = stable;
         for (int i = 0; i < _pages.CheckpointCount; i++)
         {
-            last = _pages.CheckpointAt(i) <= seq ? _pages.CheckpointAt(i) : last;
+            if (_pages.CheckpointAt(i) <= seq)
+            {
+                last = _pages.CheckpointAt(i);
+            }
         }
         return last;
     }
@@ -279,7 +280,10 @@ internal sealed class StateMachine
         BfsAssert.That(IsReady);
         _version = (int)Replies.Version;
         LastExecuted = entry.Seq;
-        TentativeView = tentative ? entry.View : TentativeView;
+        if (tentative)
+        {
+            TentativeView = entry.View;
+        }
         _time = entry.ItemCount == 0 ? default : Replies.AdvanceTime(entry.TimeNanos, Settings);
         return _time.Clock;
     }
@@ -442,7 +446,10 @@ internal sealed class StateMachine
     {
         foreach (ref (SeqNum Seq, Digest Digest) committed in _committed.AsSpan())
         {
-            committed = committed.Seq >= from && committed.Seq <= through ? default : committed;
+            if (committed.Seq >= from && committed.Seq <= through)
+            {
+                committed = default;
+            }
         }
     }
 }

@@ -75,7 +75,10 @@ internal sealed class StatusSender(ReplicaCore core, StateMachine machine, Stabl
             {
                 builder.AddMissing(core.Config.RequesterAt(item.ClientIndex), item.Slot, item.Digest,
                     doubted: item.Present);
-                entry.IsDisputed |= item.Present;
+                if (item.Present)
+                {
+                    entry.Dispute();
+                }
             }
         }
     }

@@ -17,7 +17,7 @@ internal interface ISystemOperation
 }
 
 /// <summary>Hands the requests of replicas to their operations.</summary>
-internal sealed class SystemOperations(ReplicaCore core, StateMachine machine, ISystemOperation[] operations)
+internal sealed class SystemOperations(Inbox inbox, StateMachine machine, ISystemOperation[] operations)
 {
     public void Admit(in Request request, ReplicaId from, bool proven)
     {
@@ -26,7 +26,7 @@ internal sealed class SystemOperations(ReplicaCore core, StateMachine machine, I
             operation.Admit(request, from);
             return;
         }
-        core.Inbox.Drop(proven ? DropReason.Malformed : DropReason.BadSignature, from);
+        inbox.Drop(proven ? DropReason.Malformed : DropReason.BadSignature, from);
     }
 
     public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)

@@ -49,9 +49,12 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
             core.Inbox.Drop(DropReason.Malformed);
             return;
         }
-        long number = MemberQuery.NumberOf(message);
-        _answers.Answer(message, core.Inbox.Source, _confirmed, number != 0 ? core.Peers.Applied.FindChange(number)
-            : wanted.IsZero ? LastFor(message) : members.Find(wanted));
+        MemberChange? change = MemberQuery.NumberOf(message) switch
+        {
+            0 => wanted.IsZero ? LastFor(message) : members.Find(wanted),
+            long number => core.Peers.Applied.FindChange(number),
+        };
+        _answers.Answer(message, core.Inbox.Source, _confirmed, change);
     }
 
     /// <summary>A chain that the others confirm is applied, unless the state has another one.</summary>

@@ -27,9 +27,11 @@ internal sealed class RecoveryOperation(ReplicaCore core, StateMachine machine, 
             ulong slow = 0;
             for (int i = 0; i < core.N && machine.IsWhole; i++)
             {
-                slow |= machine.Replies.LastRecovery(new ReplicaId(i)).Point > core.Marks.Stable.Value
-                    && core.NowMicros - _sinceMicros[i] > core.Settings.RecoveryAlarmSeconds * 1_000_000L
-                    ? 1UL << i : 0;
+                if (machine.Replies.LastRecovery(new ReplicaId(i)).Point > core.Marks.Stable.Value
+                    && core.NowMicros - _sinceMicros[i] > core.Settings.RecoveryAlarmSeconds * 1_000_000L)
+                {
+                    slow |= 1UL << i;
+                }
             }
             return slow;
         }
@@ -62,7 +64,8 @@ internal sealed class RecoveryOperation(ReplicaCore core, StateMachine machine, 
     {
         ReplyTable.Recovery last = machine.Replies.LastRecovery(from);
         SeqNum point = core.Marks.RecoveryPoint(seq);
-        BfsAssert.That(RecoveryRequest.TryParse(request.Operation, out SeqNum bound));
+        bool isValid = RecoveryRequest.TryParse(request.Operation, out SeqNum bound);
+        BfsAssert.That(isValid);
         // A correct replica's H_M is never that high: its log would end below.
         if (request.Timestamp <= last.Counter || IsTooSoon(last, timeNanos)
             || bound > point + (2 * core.Config.LogSize))

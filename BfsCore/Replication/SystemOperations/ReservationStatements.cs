@@ -3,11 +3,11 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>Sends and collects the statements that a new size needs; see <see cref="Reservations"/>.</summary>
-internal sealed class ReservationStatements(ReplicaCore core, Reservations reservations, SystemRequests requests)
-    : ISystemOperation
+internal sealed class ReservationStatements(int n, ReplicaId id, Quorums quorums, Outbox outbox,
+    Reservations reservations, SystemRequests requests) : ISystemOperation
 {
     /// <summary>The latest statement of each replica.</summary>
-    private readonly (long SizeBytes, long TimeNanos, byte[]? Message)[] _latest = new (long, long, byte[]?)[core.N];
+    private readonly (long SizeBytes, long TimeNanos, byte[]? Message)[] _latest = new (long, long, byte[]?)[n];
 
     /// <summary>Tells the others that this replica has room for a size, if it has.</summary>
     /// <returns>The operation that executes the change; null until a quorum has said the same.</returns>
@@ -21,12 +21,12 @@ internal sealed class ReservationStatements(ReplicaCore core, Reservations reser
         Span<byte> operation = stackalloc byte[ReservationStatement.SizeBytes];
         ReservationStatement.Write(operation, change.SizeBytes, now);
         byte[] own = requests.Write(operation).Message;
-        _latest[core.Id.Value] = (change.SizeBytes, now, own);
-        core.Outbox.Forward(own);
+        _latest[id.Value] = (change.SizeBytes, now, own);
+        outbox.Forward(own);
         return HasQuorum(change.SizeBytes) ? ResizeRequest.Write(Recent(change.SizeBytes), change.Bytes.Span) : null;
     }
 
-    public bool HasQuorum(long sizeBytes) => Recent(sizeBytes).Length >= core.Quorums.Quorum;
+    public bool HasQuorum(long sizeBytes) => Recent(sizeBytes).Length >= quorums.Quorum;
 
     public bool Matches(ReadOnlySpan<byte> operation) => ReservationStatement.TryParse(operation, out _, out _);
 

@@ -7,8 +7,8 @@ namespace BfsCore.Replication;
 /// ordered when its own limit has changed much. These requests also drive the service's background work, which no
 /// client asks for, and serve health checks as probes.
 /// </summary>
-internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, LeaseTable leases, SystemRequests requests,
-    Proposer proposer) : ISystemOperation
+internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inbox, StateMachine machine,
+    LeaseTable leases, SystemRequests requests, Proposer proposer) : ISystemOperation
 {
     /// <summary>A change is reported if it exceeds both so many bytes and an eighth of the free space.</summary>
     private const long MinChangeBytes = 4 << 20;
@@ -39,16 +39,18 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
     public long? Limit => machine.IsWhole ? machine.Replies.SpaceLimit : null;
 
     /// <summary>See <see cref="Replica.HasLeastSpace"/>.</summary>
-    public bool HasLeast => machine.IsWhole && machine.Replies.SpaceOf(core.Id) is { Counter: > 0 } own
+    public bool HasLeast => machine.IsWhole && machine.Replies.SpaceOf(id) is { Counter: > 0 } own
         && own.LimitBytes != NoLimit && !(machine.Replies.SpaceLimit <= own.LimitBytes);
 
     public bool CanProbe => requests.MayWrite && machine.IsWhole;
 
     /// <summary>For how long this replica's request has waited without any commit; zero if none waits.</summary>
     public long WaitedMicros => machine.IsWhole && machine.LastCommitted == _requestedAt.Committed
-        && machine.Replies.SpaceOf(core.Id).Counter < _request.Counter ? core.NowMicros - _requestedAt.Micros : 0;
+        && machine.Replies.SpaceOf(id).Counter < _request.Counter ? clock.Micros - _requestedAt.Micros : 0;
 
-    private bool HasBackgroundWork => machine.TryRead(m => m.HasBackgroundWorkAt(core.Clock.Now.WallNanos));
+    private long? ExecutedLimitBytes => machine.Replies.SpaceOf(id) is { Counter: > 0 } last ? last.LimitBytes : null;
+
+    private bool HasBackgroundWork => machine.TryRead(m => m.HasBackgroundWorkAt(clock.Now.WallNanos));
 
     /// <summary>Whether a limit differs enough from the last reported one.</summary>
     /// <param name="reported">Null if there is none: then there is room for the whole state.</param>
@@ -70,8 +72,8 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
             return;
         }
         proposer.SetShortOfSpace(Limit - used < ShortOfSpaceBytes);
-        long? reported = DeadlineMicros < long.MaxValue && _request.Counter > 0 ? _requestedLimitBytes
-            : machine.Replies.SpaceOf(core.Id) is { Counter: > 0 } last ? last.LimitBytes : null;
+        bool isPending = DeadlineMicros < long.MaxValue && _request.Counter > 0;
+        long? reported = isPending ? _requestedLimitBytes : ExecutedLimitBytes;
         bool changed = IsWorthReporting(reported, ref limitBytes, used,
             machine.Region?.SizeBytes ?? machine.Settings.SizeBytes);
         if (requests.MayWrite && (changed || (DeadlineMicros == long.MaxValue && HasBackgroundWork)))
@@ -84,31 +86,30 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
     public void Probe()
     {
         if (CanProbe && DeadlineMicros == long.MaxValue
-            && (_request.Counter == 0 || core.NowMicros - _requestedAt.Micros >= ProbeMicros))
+            && (_request.Counter == 0 || clock.Micros - _requestedAt.Micros >= ProbeMicros))
         {
-            WriteRequest(machine.Replies.SpaceOf(core.Id) is { Counter: > 0 } last ? last.LimitBytes : NoLimit);
+            WriteRequest(ExecutedLimitBytes ?? NoLimit);
         }
     }
 
     /// <returns>A request to submit, or null.</returns>
     public byte[]? Tick()
     {
-        if (core.NowMicros < DeadlineMicros)
+        if (clock.Micros < DeadlineMicros)
         {
             return null;
         }
-        if (machine.IsWhole && machine.Replies.SpaceOf(core.Id).Counter >= _request.Counter)
+        if (machine.IsWhole && machine.Replies.SpaceOf(id).Counter >= _request.Counter)
         {
             DeadlineMicros = long.MaxValue;
             // This process may not have reported yet, but the state has what its predecessor reported.
-            if (!requests.MayWrite || !HasBackgroundWork
-                || machine.Replies.SpaceOf(core.Id) is not { Counter: > 0 } last)
+            if (!requests.MayWrite || !HasBackgroundWork || ExecutedLimitBytes is not { } limitBytes)
             {
                 return null;
             }
-            WriteRequest(last.LimitBytes);
+            WriteRequest(limitBytes);
         }
-        DeadlineMicros = core.NowMicros + RetryMicros;
+        DeadlineMicros = clock.Micros + RetryMicros;
         // Replaying a request of an earlier process starts the timer too.
         return _request.Counter > 0 ? _request.Message : null;
     }
@@ -119,7 +120,7 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
     {
         if (machine.IsWhole && request.Timestamp <= machine.Replies.SpaceOf(from).Counter)
         {
-            core.Inbox.Drop(DropReason.Stale, from);
+            inbox.Drop(DropReason.Stale, from);
             return;
         }
         requests.Queue(request, from);
@@ -131,15 +132,16 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
         {
             return;
         }
-        BfsAssert.That(SpaceRequest.TryParse(request.Operation, out long limitBytes));
+        bool isValid = SpaceRequest.TryParse(request.Operation, out long limitBytes);
+        BfsAssert.That(isValid);
         machine.Replies.StoreSpace(from, new ReplyTable.Space(request.Timestamp, limitBytes));
         if (machine.DoBackgroundWork())
         {
             leases.Executed(LeaseTable.NoClient);
         }
-        if (from == core.Id)
+        if (from == id)
         {
-            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + BackgroundWorkMicros);
+            DeadlineMicros = Math.Min(DeadlineMicros, clock.Micros + BackgroundWorkMicros);
         }
     }
 
@@ -147,7 +149,7 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
     {
         Span<byte> operation = stackalloc byte[SpaceRequest.SizeBytes];
         SpaceRequest.Write(operation, limitBytes);
-        (_request, _requestedLimitBytes, DeadlineMicros) = (requests.Write(operation), limitBytes, core.NowMicros);
-        _requestedAt = (core.NowMicros, machine.LastCommitted);
+        (_request, _requestedLimitBytes, DeadlineMicros) = (requests.Write(operation), limitBytes, clock.Micros);
+        _requestedAt = (clock.Micros, machine.LastCommitted);
     }
 }

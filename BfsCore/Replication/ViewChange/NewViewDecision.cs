@@ -91,11 +91,17 @@ public static class NewViewDecision
             for (int i = m.PrePrepared.Count - 1; i >= 0 && m.PrePrepared[i].Seq > highest; i--)
             {
                 SeqNum seq = m.PrePrepared[i].Seq;
-                highest = seq - checkpoint <= logSize && TryFindVouched(s, f, seq, out _) ? seq : highest;
+                if (seq - checkpoint <= logSize && TryFindVouched(s, f, seq, out _))
+                {
+                    highest = seq;
+                }
             }
             foreach (ViewChangeEntry p in m.Prepared)
             {
-                highest = p.Seq > highest && p.Seq - checkpoint <= logSize ? p.Seq : highest;
+                if (p.Seq > highest && p.Seq - checkpoint <= logSize)
+                {
+                    highest = p.Seq;
+                }
             }
         }
         return highest;

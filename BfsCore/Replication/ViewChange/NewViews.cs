@@ -82,7 +82,8 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
             core.Outbox.Multicast(message, NewView.HeaderBytes);
         }
         core.View.SetNewView(message);
-        BfsAssert.That(core.View.TryGetNewView(out NewView newView));
+        bool isValid = core.View.TryGetNewView(out NewView newView);
+        BfsAssert.That(isValid);
         entry.Enter(newView, s);
         if (commitRule.ProposalIsFinal && OwnDecision is not null)
         {

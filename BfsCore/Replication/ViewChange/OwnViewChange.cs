@@ -22,7 +22,8 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
             return;
         }
         byte[] message = Write();
-        BfsAssert.That(ViewChange.TryParse(message, core.Config, out ViewChange parsed));
+        bool isValid = ViewChange.TryParse(message, core.Config, out ViewChange parsed);
+        BfsAssert.That(isValid);
         store.Own.Set(parsed, message);
         core.Voter.CastViewChange(message, ReceiptsFor(parsed));
     }

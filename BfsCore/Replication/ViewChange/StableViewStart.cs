@@ -7,9 +7,9 @@ namespace BfsCore.Replication;
 /// Brings the state of a crash-only replica to where a new view starts. That checkpoint is stable, so nothing is
 /// provisional, and a state that differs from it is wrong.
 /// </summary>
-internal sealed class StableViewStart(ReplicaCore core, PagedState pages, StateMachine machine,
-    RetainedBatches retained, DurableCheckpoints checkpoints, LogSync sync, StateTransfers transfers, CatchUp catchUp,
-    HistoryRollback rollback) : IViewStart
+internal sealed class StableViewStart(ReplicaId id, WaterMarks marks, WriteAheadLog wal, IReplicaEvents events,
+    PagedState pages, StateMachine machine, RetainedBatches retained, DurableCheckpoints checkpoints, LogSync sync,
+    StateTransfers transfers, CatchUp catchUp, HistoryRollback rollback) : IViewStart
 {
     public void Reach(in NewView newView)
     {
@@ -18,7 +18,7 @@ internal sealed class StableViewStart(ReplicaCore core, PagedState pages, StateM
         SeqNum last = SeqNum.Max(newView.Checkpoint + newView.BatchCount, machine.LastCommitted);
         machine.DiscardCommitted(last.Next, new SeqNum(Limits.MaxNumber));
         sync.ForgetAbove(last);
-        core.Wal.Mark(VoteRecordKind.Undone, last);
+        wal.Mark(VoteRecordKind.Undone, last);
         ExecuteRetained(newView.Checkpoint, newView.CheckpointDigest);
         retained.ReconcileWith(newView);
     }
@@ -31,7 +31,7 @@ internal sealed class StableViewStart(ReplicaCore core, PagedState pages, StateM
 
     public void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest)
     {
-        if (checkpoint.Value == 0 || checkpoint < core.Marks.Stable)
+        if (checkpoint.Value == 0 || checkpoint < marks.Stable)
         {
             return;
         }
@@ -45,11 +45,11 @@ internal sealed class StableViewStart(ReplicaCore core, PagedState pages, StateM
                 return;
             }
             machine.MarkDiverged();
-            core.Events.StateDiverged(checkpoint);
+            events.StateDiverged(checkpoint);
         }
         var start = new ViewChangeEntry(checkpoint, digest, default);
         transfers.FetchViewStart(checkpoint, digest,
-            s.Where(m => m.Replica != core.Id && m.Checkpoints.Contains(start)).Select(m => m.Replica));
+            s.Where(m => m.Replica != id && m.Checkpoints.Contains(start)).Select(m => m.Replica));
     }
 
     private void ExecuteRetained(SeqNum checkpoint, in Digest digest)

@@ -1,3 +1,4 @@
+using BfsCore.Crypto;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
@@ -6,23 +7,23 @@ namespace BfsCore.Replication;
 /// BFT-PK (§2.3.5): the signatures in VIEW-CHANGE and NEW-VIEW messages. With MACs their facts are only claimed, and
 /// every check here passes.
 /// </summary>
-internal sealed class ViewChangeProofs(ReplicaCore core)
+internal sealed class ViewChangeProofs(MessageFormat format, ViewState view, ReplicaKeys keys)
 {
     public bool ProvesItsFacts(in ViewChange message)
     {
-        if (!core.Format.Signed)
+        if (!format.Signed)
         {
             return true;
         }
-        if (message.CheckpointCount > 0 && !Certificate.ProvesCheckpoint(message.CheckpointCertificate(core.Format),
-            message.StableCheckpoint, message.Checkpoint(0).Digest, core.Format, core.Keys.VerifyReplica))
+        if (message.CheckpointCount > 0 && !Certificate.ProvesCheckpoint(message.CheckpointCertificate(format),
+            message.StableCheckpoint, message.Checkpoint(0).Digest, format, keys.VerifyReplica))
         {
             return false;
         }
         for (int i = 0; i < message.PreparedCount; i++)
         {
-            if (!Certificate.ProvesPrepared(message.PreparedCertificate(i, core.Format), message.Prepared(i),
-                core.Format, core.Keys.VerifyReplica))
+            if (!Certificate.ProvesPrepared(message.PreparedCertificate(i, format), message.Prepared(i),
+                format, keys.VerifyReplica))
             {
                 return false;
             }
@@ -33,7 +34,7 @@ internal sealed class ViewChangeProofs(ReplicaCore core)
     /// <summary>The new primary's signatures of the PRE-PREPAREs in O and N.</summary>
     public byte[] SignPrePrepares(SeqNum checkpoint, List<ViewChangeEntry> batches)
     {
-        if (!core.Format.Signed)
+        if (!format.Signed)
         {
             return [];
         }
@@ -41,8 +42,8 @@ internal sealed class ViewChangeProofs(ReplicaCore core)
         Span<byte> header = stackalloc byte[PrePrepare.HeaderBytes];
         for (int i = 0; i < batches.Count; i++)
         {
-            NewView.PrePrepareHeader(header, core.Format, core.View.Current, checkpoint + 1 + i, batches[i].Digest);
-            core.Keys.Authenticate(header,
+            NewView.PrePrepareHeader(header, format, view.Current, checkpoint + 1 + i, batches[i].Digest);
+            keys.Authenticate(header,
                 signatures.AsSpan(i * MessageFormat.SignatureBytes, MessageFormat.SignatureBytes));
         }
         return signatures;
@@ -52,10 +53,10 @@ internal sealed class ViewChangeProofs(ReplicaCore core)
     public bool PrePreparesAreSigned(in NewView newView)
     {
         Span<byte> header = stackalloc byte[PrePrepare.HeaderBytes];
-        for (int i = 0; core.Format.Signed && i < newView.BatchCount; i++)
+        for (int i = 0; format.Signed && i < newView.BatchCount; i++)
         {
-            NewView.PrePrepareHeader(header, core.Format, newView.View, newView.Checkpoint + 1 + i, newView.BatchAt(i));
-            if (!core.Keys.VerifyReplica(newView.Primary, header, newView.PrePrepareSignature(i)))
+            NewView.PrePrepareHeader(header, format, newView.View, newView.Checkpoint + 1 + i, newView.BatchAt(i));
+            if (!keys.VerifyReplica(newView.Primary, header, newView.PrePrepareSignature(i)))
             {
                 return false;
             }

@@ -9,23 +9,23 @@ public readonly record struct ViewChangeSummary(View From, View To, ViewChangeRe
     long EnteredMicros);
 
 /// <summary>Records view changes for operators; it has no effect on the protocol.</summary>
-internal sealed class ViewChangeReport(ReplicaCore core)
+internal sealed class ViewChangeReport(ReplicaClock clock, ViewState view, IReplicaEvents events)
 {
     public ViewChangeSummary Last { get; private set; }
 
     /// <summary>To be called before the view changes. A replica may have been started between two views.</summary>
     public void NoteLeaving(View to, ViewChangeReason reason)
     {
-        Last = core.View.IsActive || Last.LeftMicros == 0
-            ? new ViewChangeSummary(core.View.Current, to, reason, core.NowMicros, 0)
+        Last = view.IsActive || Last.LeftMicros == 0
+            ? new ViewChangeSummary(view.Current, to, reason, clock.Micros, 0)
             : Last with { To = to, Reason = reason };
-        core.Events.ViewLeft(core.View.Current, to, reason);
+        events.ViewLeft(view.Current, to, reason);
     }
 
     public void NoteEntered()
     {
-        Last = Last with { EnteredMicros = core.NowMicros };
-        core.Events.ViewEntered(core.View.Current, core.View.Primary,
-            Last.LeftMicros == 0 ? 0 : core.NowMicros - Last.LeftMicros);
+        Last = Last with { EnteredMicros = clock.Micros };
+        events.ViewEntered(view.Current, view.Primary,
+            Last.LeftMicros == 0 ? 0 : clock.Micros - Last.LeftMicros);
     }
 }

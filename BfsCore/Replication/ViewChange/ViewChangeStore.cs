@@ -34,7 +34,10 @@ internal sealed class ViewChangeStore(ReplicaCore core, ViewChangeProofs proofs)
             View furthest = core.View.Current;
             foreach (ViewChangeRecord record in _records)
             {
-                furthest = IsNearbyAhead(record) && record.View > furthest ? record.View : furthest;
+                if (IsNearbyAhead(record) && record.View > furthest)
+                {
+                    furthest = record.View;
+                }
             }
             return furthest;
         }

@@ -10,6 +10,17 @@ internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChan
     LogSync sync, ViewChangeStore store, ViewChangeStatus status, ViewChangeReport report, HistoryRollback rollback,
     OwnViewChange own, IViewStart start)
 {
+    /// <summary>
+    /// These steps must keep their order:
+    /// 1. A VIEW-CHANGE that was held back is logged before the view is active, while P and Q are still those of the
+    ///    views before.
+    /// 2. Commits that the view contradicts are undone before it is logged, so that no replay enters it with them; and
+    ///    before the sets are reconciled, because the rollback asks what the VIEW-CHANGE named.
+    /// 3. The sync enters the view after the log has it, so that the next sync proves that the disk has it; and after
+    ///    both rollbacks, because it notes what has committed.
+    /// 4. The start is reached on top of the rollbacks, and only what is then missing is fetched.
+    /// 5. Ordering resumes last: it reuses the log entry that the rollback of a tentative batch reads.
+    /// </summary>
     /// <param name="s">The VIEW-CHANGEs that the decision rests on.</param>
     public void Enter(in NewView newView, List<ViewChangeFacts> s)
     {
@@ -36,6 +47,7 @@ internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChan
         decided.WantNothing();
         core.View.TakeOver(newView);
         SeqNum last = core.View.DecidedThrough;
+        // The cap comes first: batches that were undone in doubt may lie above it, and reads must wait for them.
         machine.ExpectNothingAbove(last);
         machine.RaiseReadsFrom(rollback.UndoneInDoubt);
         core.DeferredReads.ExpectNothingAbove(last);

@@ -10,7 +10,15 @@ internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates
     DecidedBatches decided, StatusSchedule schedule, LogSync sync, ViewChangeProofs proofs, ViewChangeStore store,
     IVoteHistory history, OwnViewChange own, ViewChangeStatus status, ViewChangeReport report)
 {
-    /// <summary>Stops taking part in the current view and tells the others (Figure 3-2).</summary>
+    /// <summary>
+    /// Stops taking part in the current view and tells the others (Figure 3-2). These steps must keep their order:
+    /// 1. Waiting commits are sent before the VIEW-CHANGE, because a replica that follows it drops them.
+    /// 2. The report and the history read the view that is left, so they come before the view changes.
+    /// 3. A cold restart weakens the votes after they are added, but not the executed batches, which are added later.
+    /// 4. The VIEW-CHANGE is written when P and Q are complete and the view has changed, since it has all three.
+    /// 5. A cold restart is logged after the VIEW-CHANGE, whose record has what was retained: a replay resumes voting
+    ///    at this mark.
+    /// </summary>
     public void LeaveFor(View view, ViewChangeReason reason)
     {
         if (view <= core.View.Current)
@@ -40,7 +48,6 @@ internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates
         own.Announce();
         if (cold)
         {
-            // Only now: the VIEW-CHANGE is in the log, and with it what was retained.
             core.Wal.Mark(VoteRecordKind.ColdRestart, core.Marks.Stable);
         }
         for (int j = 0; j < core.N; j++)

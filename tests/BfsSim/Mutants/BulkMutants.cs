@@ -14,7 +14,7 @@ internal static class BulkMutants
             Engine("Clients/RequestRouter"), "request.DigestIsRight(_blocks, out request)",
             "request.DigestIsRight(_blocks, out request) || request.IsBulk"),
         new("bulk-resend", "replicas supply the bulk data that a client has withheld", Source,
-            Engine("Retransmission/BulkRetransmissions"), "core.NowMicros - last.Micros < wait", "wait >= 0")
+            Engine("Retransmission/BulkRetransmissions"), "clock.Micros - last.Micros < wait", "wait >= 0")
         {
             Stops = true,
         },

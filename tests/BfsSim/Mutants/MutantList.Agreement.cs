@@ -26,19 +26,19 @@ public static partial class MutantList
             "entry.Commits.Count(entry.Digest) >= core.Quorums.Weak"),
         new("primary-votes-twice", "the pre-prepare is the primary's vote; its prepares do not count", "§2.3.3",
             Engine("Ordering/Agreement"), "vote.Replica == core.View.Primary ||", ""),
-        new("first-vote-stands", "the first vote of a replica for a number stands", "§5.5", Engine("Core/LogEntry"),
+        new("first-vote-stands", "the first vote of a replica for a number stands", "§5.5", Engine("Core/VoteSet"),
             "if (Has(replica))", "if (Has(replica) && _digests[replica.Value] == digest)")
         {
             Survives = "votes count only for the one batch that was accepted; a liar may tell each replica something "
                 + "else anyway",
         },
-        new("counts-messages", "equal votes are counted, not messages", "§2.3.3, pitfall 30", Engine("Core/LogEntry"),
+        new("counts-messages", "equal votes are counted, not messages", "§2.3.3, pitfall 30", Engine("Core/VoteSet"),
             "count += _digests[BitOperations.TrailingZeroCount(rest)] == digest ? 1 : 0;",
             "count += digest == digest ? 1 : 0;"),
         new("one-pre-prepare", "one pre-prepare per view and number", "§2.3.3", Engine("Ordering/Agreement"),
             "if (entry.PrePrepared || (other && !reproposed))",
-            "if (other && entry.PrePrepared) { entry.DropPrePrepare(core.Pool); entry.PrePrepared = other = "
-                + "false; IncompleteBatches++; } if (entry.PrePrepared)"),
+            "if (other && entry.PrePrepared) { entry.Withdraw(core.Pool); other = false; "
+                + "IncompleteBatches++; } if (entry.PrePrepared)"),
         new("water-marks", "votes and pre-prepares outside the water marks are refused", "§2.3.4",
             Engine("Ordering/Agreement"), "if (core.Marks.Contain(seq))", "if (seq.Value > 0)"),
         new("view-of-votes", "votes of other views are refused", "§2.3.3", Engine("Ordering/Agreement"),
@@ -50,6 +50,7 @@ public static partial class MutantList
             Engine("Checkpoints/CheckpointRules"), "=> votes.Count(seq, own) >= core.Quorums.Quorum",
             "=> votes.Count(seq, own) >= core.Quorums.Weak") { Stops = true, Seeds = 5000 },
         new("committed-claims", "what committed is believed to f+1 others (to one)", "pitfall 13",
-            Engine("Execution/ClaimRules"), "seq, core.Quorums.Weak, out digest)", "seq, 1, out digest)"),
+            Engine("Execution/ClaimRules"), "seq, quorums.Weak, out digest)",
+            "seq, Math.Min(1, quorums.Weak), out digest)"),
     ];
 }

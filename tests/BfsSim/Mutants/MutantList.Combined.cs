@@ -112,7 +112,7 @@ public static partial class MutantList
         },
         new("mark-view", "a durability mark makes batches safe in its own view only",
             "durability.md, What is on the disks", Engine("Durability/DurabilityMark"),
-            "core.View.Accepts(View) ? Seq : default", "Seq")
+            "views.Accepts(View) ? Seq : default", "Seq")
         {
             Seeds = 5000,
         },

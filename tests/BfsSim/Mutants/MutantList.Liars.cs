@@ -6,8 +6,8 @@ public static partial class MutantList
     private static readonly Mutant[] _liars =
     [
         new("read-prepared", "a read is answered from a state that has all that had prepared when it came", "§5.1.3",
-            Engine("Ordering/CommitRules"), "entry.Prepared = true; machine.NotePrepared(entry.Seq);",
-            "entry.Prepared = true;")
+            Engine("Ordering/CommitRules"), "entry.MarkPrepared(); machine.NotePrepared(entry.Seq);",
+            "entry.MarkPrepared();")
         {
             Profile = SimProfiles.ReturningName,
         },

@@ -58,7 +58,7 @@ public static partial class MutantList
             Survives = "what the view began with reaches a replica that was behind as claims or by a further transfer",
         },
         new("client-retries", "clients send again what has no certificate, to all", "§2.3.2", ClientFile,
-            "        Send(slot, retransmission: true);\n", "        slot.DeadlineMicros = long.MaxValue;\n"),
+            "        Send(slot, retransmission: true);\n", "        slot.WaitUntil(long.MaxValue);\n"),
         new("relay", "a backup passes on to the primary what a client sent again", "§2.3.2",
             Engine("Requests/RequestRelay"), "if ((retransmitted ||", "if (core.N < 0 && (retransmitted ||")
         {

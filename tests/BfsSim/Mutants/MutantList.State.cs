@@ -67,7 +67,7 @@ public static partial class MutantList
     [
         new("adopted", "a state that others may go back behind is told to nobody", "pitfall 34",
             Engine("Checkpoints/ProvisionalCheckpoint"),
-            "core.Mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal", "checkpoint < Seq")
+            "mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal", "checkpoint < Seq")
         {
             Seeds = 4000,
         },

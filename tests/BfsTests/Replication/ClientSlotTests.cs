@@ -48,7 +48,7 @@ public sealed class ClientSlotTests
 
     /// <summary>Its state may be rolled back, and with it the lease promises for what was read.</summary>
     [Fact]
-    public void Who_says_the_same_of_another_tentative_state_does_not_agree()
+    public void An_equal_reply_of_another_tentative_state_does_not_agree()
     {
         Add(0, view: 5, tentative: true, state: 7);
         Add(1, view: 5, tentative: true, state: 7);
@@ -58,7 +58,7 @@ public sealed class ClientSlotTests
     }
 
     [Fact]
-    public void Committed_ones_count_whatever_the_view()
+    public void Committed_replies_count_whatever_the_view()
     {
         Add(0, view: 1, tentative: false);
         Add(1, view: 2, tentative: false);
@@ -67,7 +67,7 @@ public sealed class ClientSlotTests
     }
 
     [Fact]
-    public void Committed_ones_count_with_tentative_ones_of_their_view()
+    public void Committed_replies_count_with_tentative_ones_of_their_view()
     {
         Add(0, view: 5, tentative: true);
         Add(1, view: 5, tentative: false);
@@ -78,7 +78,7 @@ public sealed class ClientSlotTests
     }
 
     [Fact]
-    public void What_is_durable_is_on_each_disk_in_one_view_or_known_to_be_safe_by_a_quorum()
+    public void A_durable_result_is_on_each_disk_in_one_view_or_known_to_be_safe_by_a_quorum()
     {
         Add(0, view: 1, ReplyFlags.OwnDisk);
         Add(1, view: 1, ReplyFlags.OwnDisk);
@@ -109,7 +109,7 @@ public sealed class ClientSlotTests
     [Fact]
     public void Tentative_reads_of_different_states_do_not_count_together()
     {
-        _slot.Asked = 0b1111;
+        _slot.Ask(0b1111);
         Add(0, view: 5, tentative: false, state: 6);
         Add(1, view: 5, tentative: true, state: 8);
         Add(2, view: 5, tentative: true, state: 8);
@@ -124,7 +124,7 @@ public sealed class ClientSlotTests
     [Fact]
     public void Committed_reads_count_whatever_the_state()
     {
-        _slot.Kind = RequestKind.ReadOnly;
+        _slot.Begin(tag: 1, RequestKind.ReadOnly);
         Add(0, view: 5, tentative: false, state: 6);
         Add(1, view: 5, tentative: false, state: 7);
         Assert.False(_slot.AnyTentative);
@@ -135,15 +135,15 @@ public sealed class ClientSlotTests
     }
 
     [Fact]
-    public void What_is_still_to_come_may_be_of_any_state()
+    public void Outstanding_replies_may_be_of_any_state()
     {
-        _slot.Asked = 0b0111;
+        _slot.Ask(0b0111);
         Add(0, view: 5, tentative: true, state: 7);
         Add(1, view: 5, tentative: true, state: 7);
         Assert.False(_slot.CannotReach(Quorum));
         Add(2, view: 5, tentative: true, state: 8);
         Assert.True(_slot.CannotReach(Quorum));
-        _slot.Asked = 0b1111;
+        _slot.Ask(0b1111);
         Assert.False(_slot.CannotReach(Quorum));
         Add(1, view: 5, tentative: true, state: 8);
         Assert.False(_slot.CannotReach(Quorum));
@@ -170,7 +170,7 @@ public sealed class ClientSlotTests
     [InlineData("1 wrong, 2 right, 3 right, 1 false, 2 right")]
     public void The_result_of_a_liar_does_not_stay_in_the_place_of_the_right_one(string replies)
     {
-        _slot.Replier = 1;
+        _slot.Issue(serial: 1, asked: 0b1111, replier: 1);
         foreach (string reply in replies.Split(", "))
         {
             Add(reply[0] - '0', view: 1, tentative: false, reply[2..]);

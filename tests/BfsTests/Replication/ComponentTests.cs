@@ -33,7 +33,7 @@ public sealed class ComponentTests : IDisposable
     {
         LogEntry first = PrePrepared(1);
         Core.Voter.Cast(Ballot.Prepare, first);
-        first.Prepared = true;
+        first.MarkPrepared();
         Core.Voter.Cast(Ballot.Commit, first);
         Assert.Equal(["log PrePrepared #1", "send Prepare", "log Prepared #1"], _lone.TakeEffects());
 
@@ -56,7 +56,7 @@ public sealed class ComponentTests : IDisposable
     {
         Core.Mode.StopVoting();
         LogEntry entry = PrePrepared(1);
-        entry.Prepared = true;
+        entry.MarkPrepared();
 
         Array.ForEach(Enum.GetValues<Ballot>(), ballot => Core.Voter.Cast(ballot, entry, piggyback: false));
 
@@ -108,7 +108,7 @@ public sealed class ComponentTests : IDisposable
     public void The_durability_mark_waits_once_for_the_last_disk_and_goes_down_with_its_batches()
     {
         var disk = new DiskProgress(Core.Id, Core.Config, Core.Ports.Log, Core.Mode);
-        var mark = new DurabilityMark(Core, _lone.Machine, disk);
+        var mark = new DurabilityMark(Core.Quorums, Core.Clock, Core.View, Core.Wal, _lone.Machine, disk);
         var seq = new SeqNum(4);
         _lone.Machine.ContinueFrom(seq);
         disk.Begin(seq, default);
@@ -128,7 +128,7 @@ public sealed class ComponentTests : IDisposable
     [Fact]
     public void A_replica_joins_the_lowest_view_that_f_plus_one_others_have_left_for()
     {
-        var store = new ViewChangeStore(Core, new ViewChangeProofs(Core));
+        var store = new ViewChangeStore(Core, new ViewChangeProofs(Core.Format, Core.View, Core.Keys));
         Leave(store, replica: 1, view: 2);
         Leave(store, replica: 2, view: 5);
         Assert.Null(store.ViewToJoin());
@@ -161,7 +161,7 @@ public sealed class ComponentTests : IDisposable
     {
         LogEntry entry = Core.Log.GetOrAdd(new SeqNum(seq), Core.View.Current);
         entry.SetPrePrepare(0, default, 0);
-        entry.PrePrepared = true;
+        entry.MarkPrePrepared();
         return entry;
     }
 

@@ -1,7 +1,6 @@
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Messages;
-using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
@@ -27,7 +26,7 @@ public sealed class LostOperationsTests
     }
 
     [Fact]
-    public void Nothing_is_reported_to_a_client_that_lost_nothing()
+    public void A_client_that_lost_nothing_gets_no_report()
     {
         using var a = new AdministeredCluster();
         a.Work(3);
@@ -80,7 +79,8 @@ public sealed class LostOperationsTests
     [Fact]
     public void One_replica_s_verifier_decides_nothing()
     {
-        var slot = new ClientSlot(4) { Kind = RequestKind.Ordered };
+        var slot = new ClientSlot(4);
+        slot.Begin(tag: 1, RequestKind.Ordered);
         var format = MessageFormat.Macs(4);
         byte[] message = new byte[256];
         for (int replica = 0; replica < 4; replica++)
@@ -109,7 +109,10 @@ public sealed class LostOperationsTests
             for (int slot = 0; slot < 8; slot++)
             {
                 verifiers[slot] = Verifier.After(verifier, slot, 1, default);
-                verifier = slot == undone ? verifier : verifiers[slot];
+                if (slot != undone)
+                {
+                    verifier = verifiers[slot];
+                }
             }
             List<int> inFlight = [.. Enumerable.Range(0, 8).OrderBy(_ => random.Next())];
             bool lost = false;

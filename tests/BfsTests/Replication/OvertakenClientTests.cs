@@ -10,7 +10,7 @@ public sealed class OvertakenClientTests
     [Theory]
     [InlineData(1, false)]
     [InlineData(2, true)]
-    public void It_takes_more_than_f_replicas_to_tell_a_client_that_it_is_behind(int heard, bool isOvertaken)
+    public void A_client_believes_that_it_is_overtaken_only_from_more_than_f_replicas(int heard, bool isOvertaken)
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Assert.NotNull(cluster.Invoke([1]));
@@ -18,7 +18,7 @@ public sealed class OvertakenClientTests
         Assert.NotNull(cluster.Invoke([3]));
         var slots = (ClientSlot[])typeof(BftClient).GetField("_slots", BindingFlags.NonPublic | BindingFlags.Instance)!
             .GetValue(cluster.Clients[0])!;
-        slots[0].Timestamp = 0;
+        typeof(ClientSlot).GetProperty(nameof(ClientSlot.Timestamp))!.SetValue(slots[0], 0UL);
         cluster.Filter = (to, from, _) => to < cluster.Config.N || from < heard;
         Assert.Null(cluster.Invoke([4]));
         cluster.Pass(2_000_000);
@@ -26,13 +26,13 @@ public sealed class OvertakenClientTests
     }
 
     [Fact]
-    public void A_late_copy_of_its_own_request_is_no_sign_of_that()
+    public void A_late_copy_of_its_own_request_does_not_make_a_client_overtaken()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         List<(int From, byte[] Bytes)> requests = [];
         cluster.Filter = (_, from, bytes) =>
         {
-            if (from >= cluster.Config.N && (MessageTag)bytes[0] == MessageTag.Request)
+            if (from >= cluster.Config.N && bytes.Is(MessageTag.Request))
             {
                 requests.Add((from, bytes));
             }

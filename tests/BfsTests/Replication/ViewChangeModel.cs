@@ -96,7 +96,10 @@ internal sealed class ViewChangeModel
             {
                 int support = Correct.Count(j => IsPrePrepared(j, n)
                     && _nodes[j].Log[n].Digest == _nodes[i].Log[n].Digest);
-                _nodes[i].Log[n].Prepared = support + _f >= (2 * _f) + 1 && _random.PerMille(delivered);
+                if (support + _f >= (2 * _f) + 1 && _random.PerMille(delivered))
+                {
+                    _nodes[i].Log[n].MarkPrepared();
+                }
             }
             foreach (int i in Correct.Where(i => IsPrePrepared(i, n) && _nodes[i].Log[n].Prepared))
             {
@@ -122,7 +125,7 @@ internal sealed class ViewChangeModel
     {
         node.Log[n].Reset(new SeqNum(n), new View(_view), _pool);
         node.Log[n].SetPrePrepare(0, d, 0);
-        node.Log[n].PrePrepared = true;
+        node.Log[n].MarkPrePrepared();
     }
 
     private void TakeCheckpoints()
@@ -160,7 +163,10 @@ internal sealed class ViewChangeModel
         List<ViewChangeFacts> s = Collect(messages);
         foreach (int i in Correct.Where(_ => _random.PerMille(850)).ToArray())
         {
-            s = lies ? Collect(messages) : s;
+            if (lies)
+            {
+                s = Collect(messages);
+            }
             if (NewViewDecision.TryChooseCheckpoint(s, _f, out SeqNum checkpoint, out Digest state)
                 && Decide(s, checkpoint) is { } x)
             {

@@ -13,7 +13,7 @@ public sealed class ViewChangeSafetyTests
     [Trait("Category", "Slow")]
     [InlineData(1, 1_000, 8)]
     [InlineData(2, 375, 10)]
-    public void What_committed_is_selected_in_every_later_view(int f, int histories, int views)
+    public void A_committed_batch_is_selected_in_every_later_view(int f, int histories, int views)
     {
         histories *= TestSize.Of(1, longRun: 20);
         int chosen = 0, contested = 0, checkpoints = 0;
@@ -58,16 +58,24 @@ public sealed class ViewChangeSafetyTests
                 {
                     entry.Reset(new SeqNum(9), new View(view), pool);
                     entry.SetPrePrepare(0, seen.D, 0);
-                    (entry.PrePrepared, entry.Prepared) = (true, seen.Prepared);
+                    entry.MarkPrePrepared();
+                    if (seen.Prepared)
+                    {
+                        entry.MarkPrepared();
+                    }
                     sets.Add(entry);
                 }
-                Assert.Equal(p is { } one ? [(one.D, one.V)] : [], sets.Prepared.Select(e => (e.Digest, e.View.Value)));
-                Assert.Equal(q.OrderBy(e => e.V), sets.PrePrepared.Select(e => (e.Digest, e.View.Value))
-                    .OrderBy(e => e.Item2));
+                // Assert.Equal on sequences would take most of the time.
+                Assert.True(p is { } one ? sets.Prepared is [var only] && Pair(only) == one : sets.Prepared.Count == 0,
+                    $"P of seed {seed}");
+                Assert.True(sets.PrePrepared.Select(Pair).OrderBy(e => e.V).SequenceEqual(q.OrderBy(e => e.V)),
+                    $"Q of seed {seed}");
                 Assert.True(q.Count <= f + 2);
                 full += q.Count == f + 2 ? 1 : 0;
             }
         }
         Assert.True(full > 5_000);
+
+        static (Digest D, long V) Pair(ViewChangeEntry entry) => (entry.Digest, entry.View.Value);
     }
 }

@@ -1,0 +1,63 @@
+using System.ComponentModel;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The message log. It holds the sequence numbers between the water marks and, until their entries are reused, the L
+/// numbers below the low one, for retransmission to replicas that are slightly behind.
+/// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class MessageLog
+{
+    private readonly LogEntry[] _entries;
+    private readonly RequestPool _pool;
+
+    public MessageLog(ClusterConfig config, RequestPool pool)
+    {
+        _pool = pool;
+        _entries = new LogEntry[2 * config.LogSize];
+        for (int i = 0; i < _entries.Length; i++)
+        {
+            _entries[i] = new LogEntry(config.Format);
+        }
+    }
+
+    /// <summary>The entry of a number, or null when the log holds nothing for it.</summary>
+    public LogEntry? Find(SeqNum seq)
+    {
+        if (seq.Value <= 0)
+        {
+            return null;
+        }
+        LogEntry entry = _entries[seq.Value % _entries.Length];
+        return entry.Seq == seq ? entry : null;
+    }
+
+    /// <summary>Clears the entries up to and including a sequence number.</summary>
+    public void ForgetThrough(SeqNum last) => Clear(default, last);
+
+    /// <summary>Clears the entries above a sequence number.</summary>
+    public void ForgetAbove(SeqNum last) => Clear(last.Next, new SeqNum(long.MaxValue));
+
+    private void Clear(SeqNum first, SeqNum last)
+    {
+        foreach (LogEntry entry in _entries)
+        {
+            if (entry.Seq >= first && entry.Seq <= last)
+            {
+                entry.Reset(default, entry.View, _pool);
+            }
+        }
+    }
+
+    /// <summary>The entry of a number between the water marks; reset if it held another number or view.</summary>
+    public LogEntry GetOrAdd(SeqNum seq, View view)
+    {
+        LogEntry entry = _entries[seq.Value % _entries.Length];
+        if (entry.Seq != seq || entry.View != view)
+        {
+            entry.Reset(seq, view, _pool);
+        }
+        return entry;
+    }
+}
