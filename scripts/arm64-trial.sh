@@ -141,33 +141,17 @@ try() {
 }
 
 packages="" minutes=30
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --packages | --minutes)
-      [ $# -ge 2 ] || misused "$1 needs a value"
-      [ "$1" != --minutes ] || need_number "$1" "$2"
-      declare "${1#--}=$2"
-      shift
-      ;;
-    -h | --help) usage; exit 0 ;;
-    *) misused "unknown argument '$1'" ;;
-  esac
-  shift
-done
+read_options "packages minutes" "$@"
+need_number --minutes "$minutes"
 [ "$(id -u)" = 0 ] || die "only root can make the namespaces and the link to the virtual machine"
 
-for need in qemu-system-aarch64:qemu-system-arm ip:iproute2 cpio:cpio xz:xz-utils; do
-  command -v "${need%:*}" >/dev/null || install_packages "${need#*:}" || die "install the package ${need#*:}"
-done
+need_programs qemu-system-aarch64:qemu-system-arm ip:iproute2 cpio:cpio xz:xz-utils
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/bfs-trial-XXXXXX")
 trap 'rm -rf -- "$scratch"' EXIT
 trap 'exit 130' INT TERM
 system=${XDG_CACHE_HOME:-$HOME/.cache}/bfs/arm64-system
 [ -e "$system/complete" ] || download_system
-if [ -z "$packages" ]; then
-  packages=$scratch/packages
-  "$BFS_ROOT/scripts/package.sh" --output "$packages" linux-arm64
-fi
+packages_unless_given linux-arm64
 build_if_needed
 find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
 

@@ -5,6 +5,8 @@ BFS_DLL="$BFS_ROOT/BfsClient/bin/Release/net10.0/bfs.dll"
 BFS_STAMP="$BFS_ROOT/BfsClient/bin/Release/.built"
 BENCH_DLL="$BFS_ROOT/benchmarks/bin/Release/net10.0/bfs-bench.dll"
 BENCH_STAMP="$BFS_ROOT/benchmarks/bin/Release/.built"
+COMPARISON_DLL="$BFS_ROOT/benchmarks/Protocols/bin/Release/net10.0/bfs-comparison.dll"
+COMPARISON_STAMP="$BFS_ROOT/benchmarks/Protocols/bin/Release/.built"
 SOAK_DLL="$BFS_ROOT/tests/BfsSoak/bin/Release/net10.0/BfsSoak.dll"
 
 say() { printf '%s\n' "$*"; }
@@ -34,6 +36,34 @@ install_packages() {
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q "$@" >/dev/null 2>&1 ||
     { as_root apt-get update -q >/dev/null 2>&1 &&
       as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q "$@" >/dev/null; }
+}
+
+# need_programs PROGRAM:PACKAGE...: installs the package of each program that is missing.
+need_programs() {
+  local need
+  for need in "$@"; do
+    command -v "${need%:*}" >/dev/null || install_packages "${need#*:}" || die "install the package ${need#*:}"
+  done
+}
+
+# read_options "NAME..." ARGUMENT...: sets the variable NAME for each "--NAME VALUE", and calls usage for --help.
+read_options() {
+  local names=" $1 "
+  shift
+  while [ $# -gt 0 ]; do
+    case "$1" in -h | --help) usage; exit 0 ;; esac
+    [[ $1 =~ ^--[a-z]+$ && $names == *" ${1#--} "* ]] || misused "unknown argument '$1'"
+    [ $# -ge 2 ] || misused "$1 needs a value"
+    declare -g "${1#--}=$2"
+    shift 2
+  done
+}
+
+# packages_unless_given KIND...: makes these packages in $scratch, unless $packages names a directory.
+packages_unless_given() {
+  [ -z "$packages" ] || return 0
+  packages=$scratch/packages
+  "$BFS_ROOT/scripts/package.sh" --output "$packages" "$@"
 }
 
 # apt_offers NAME: whether there is such a Debian package. A fresh container has no package lists until it updates them.
@@ -74,8 +104,10 @@ https://learn.microsoft.com/dotnet/core/install/linux until 'dotnet --list-sdks'
 build_is_fresh() {
   local sources=(BfsCore BfsReplica BfsClient packaging/monitoring
     Directory.Build.props Directory.Build.targets Directory.Packages.props .editorconfig BannedSymbols.txt)
-  [ "$1" != "$BENCH_DLL" ] || sources+=(benchmarks BfsTestKit)
-  [ "$1" != "$SOAK_DLL" ] || sources=(tests/BfsSoak Directory.Build.props)
+  case $1 in
+    "$BENCH_DLL" | "$COMPARISON_DLL") sources+=(benchmarks BfsTestKit) ;;
+    "$SOAK_DLL") sources=(tests/BfsSoak Directory.Build.props) ;;
+  esac
   [ -f "$1" ] && [ -f "$2" ] && [ -z "$(cd "$BFS_ROOT" && find "${sources[@]}" \
     \( -name bin -o -name obj \) -prune -o -newer "$2" -print -quit)" ]
 }
@@ -112,7 +144,12 @@ build_benchmarks_if_needed() {
   build_unless_fresh "$BENCH_DLL" "$BENCH_STAMP" benchmarks/BfsBench.csproj
 }
 
-# build_soak_if_needed: these and the soak test, whose program serves as its own stamp.
+# build_comparison_if_needed: the comparison of protocols.
+build_comparison_if_needed() {
+  build_unless_fresh "$COMPARISON_DLL" "$COMPARISON_STAMP" benchmarks/Protocols/BfsComparison.csproj
+}
+
+# build_soak_if_needed: a drive's programs and the soak test, whose program serves as its own stamp.
 build_soak_if_needed() {
   build_if_needed
   build_unless_fresh "$SOAK_DLL" "$SOAK_DLL" tests/BfsSoak/BfsSoak.csproj

@@ -68,31 +68,23 @@ find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
 trap 'exit 130' INT TERM
 scratch=$BFS_TRIAL_DIRECTORY
 drive=$scratch/drive
+netns=$BFS_ROOT/scripts/netns.sh
 export BFS_HOME=$scratch/home
 # Hosts 0 to 3 are the replicas'.
 mount_host=4
-holders=()
 failed=0
 
 # on HOST COMMAND...
-on() { nsenter --target "${holders[$1]}" --net "${@:2}"; }
+on() { nsenter --net="$scratch/host$1" "${@:2}"; }
 
-# Each host's eth0 is joined to a port of a bridge. Without offload the links carry packets of their real size.
+# Without offload the links carry packets of their real size.
 make_hosts() {
   local host
-  ip link set lo up
-  ip link add switch type bridge
+  "$netns" switch
   ip addr add 10.77.0.100/24 dev switch
-  ip link set switch up
   for host in 0 1 2 3 $mount_host; do
-    unshare --net sleep infinity &
-    holders[host]=$!
-    while [ "$(readlink "/proc/$!/ns/net")" = "$(readlink /proc/self/ns/net)" ]; do sleep 0.05; done
-    ip link add "port$host" type veth peer name eth0 netns $!
-    ip link set "port$host" master switch up
-    on "$host" ip addr add "10.77.0.$((host + 1))/24" dev eth0
-    on "$host" ip link set eth0 gso_max_segs 1 up
-    on "$host" ip link set lo up
+    "$netns" plug "$scratch/host$host" "port$host" "10.77.0.$((host + 1))/24"
+    on "$host" ip link set eth0 gso_max_segs 1
   done
 }
 

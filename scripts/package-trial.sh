@@ -151,18 +151,7 @@ try() {
 }
 
 packages="" released="" user=games
-while [ $# -gt 0 ]; do
-  case "$1" in
-    --packages | --released | --user)
-      [ $# -ge 2 ] || misused "$1 needs a value"
-      declare "${1#--}=$2"
-      shift
-      ;;
-    -h | --help) usage; exit 0 ;;
-    *) misused "unknown argument '$1'" ;;
-  esac
-  shift
-done
+read_options "packages released user" "$@"
 [ "$(id -u)" = 0 ] || die "only root can hide directories and be somebody else"
 
 case $(uname -m) in
@@ -173,10 +162,7 @@ esac
 scratch=$(mktemp -d /tmp/bfs-trial-XXXXXX)
 trap 'cd /; rm -rf -- "$scratch"' EXIT
 chmod 755 "$scratch"
-if [ -z "$packages" ]; then
-  packages=$scratch/packages
-  "$BFS_ROOT/scripts/package.sh" --output "$packages" "$rid" tool
-fi
+packages_unless_given "$rid" tool
 require_sdk
 if [ -z "$released" ]; then
   say "building the package of the last release"
@@ -185,9 +171,7 @@ if [ -z "$released" ]; then
   "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
   released=$(echo "$scratch"/release/*.deb)
 fi
-for need in lintian:lintian man:man-db objdump:binutils zsh:zsh fish:fish; do
-  command -v "${need%:*}" >/dev/null || install_packages "${need#*:}" || die "install the package ${need#*:}"
-done
+need_programs lintian:lintian man:man-db objdump:binutils zsh:zsh fish:fish
 deb=$(echo "$packages"/bfs-drive_*_"$architecture".deb)
 root=$scratch/deb
 mkdir "$scratch/tarball"

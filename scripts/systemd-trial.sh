@@ -40,7 +40,7 @@ commands_of_pages() {
 # run SCRIPT: as $user (default: you) on $machine (default: the container itself), in the project's directory.
 run() {
   local home=/home/you${machine:+/$machine}
-  inside ${machine:+nsenter "--net=/run/netns/$machine"} \
+  inside ${machine:+nsenter "--net=/run/host-$machine"} \
     setpriv --reuid "${user:-you}" --regid "${user:-you}" --init-groups \
     env HOME="$home" timeout --foreground 900 bash -euo pipefail -c "cd /home/you/project; $1" </dev/null
 }
@@ -142,11 +142,10 @@ part_one() {
 
 part_several() {
   local name i=0
-  user=root check 'ip link add hub type bridge; ip link set hub up'
+  user=root check 'scripts/netns.sh switch'
   for name in a b c d e; do
     i=$((i + 1))
-    user=root check "ip netns add $name; ip link add to-$name master hub up type veth peer eth0 netns $name
-      ip -n $name address add 10.50.0.$i/24 dev eth0; ip -n $name link set eth0 up; ip -n $name link set lo up
+    user=root check "scripts/netns.sh plug /run/host-$name to-$name 10.50.0.$i/24
       echo 10.50.0.$i $name.example >>/etc/hosts; install -d -o you ~/$name ~/$name/bfs"
   done
   # What one machine prints for another goes through the file "printed". Founders wait for each other.

@@ -34,7 +34,7 @@ internal sealed class Report(Run run, Cluster cluster)
             Array.ForEach(logs, log => File.WriteAllText(Path.Combine(directory, log.Name), log.Text));
             Console.WriteLine($"the history and the logs are in {directory}");
         }
-        return run.IsInterrupted ? 130 : run.Failure is null ? 0 : 1;
+        return run switch { { IsInterrupted: true } => 130, { Failure: null } => 0, _ => 1 };
     }
 
     private static void Show(string title, IEnumerable<string> lines, int count)
@@ -96,9 +96,11 @@ internal sealed class Report(Run run, Cluster cluster)
         }
     }
 
-    private string[] Verdict(Fault[] faults, int episodes) =>
-        run.IsInterrupted ? [$"interrupted; seed {run.Options.Seed}"]
-        : run.Failure is not { } failure ? [$"passed: {episodes} episodes, seed {run.Options.Seed}"]
-        : [$"FAILED with seed {run.Options.Seed}: {failure}",
-            $"to repeat its episodes: {run.Options.Repeat(faults, episodes + 1)} --keep DIR"];
+    private string[] Verdict(Fault[] faults, int episodes) => run switch
+    {
+        { IsInterrupted: true } => [$"interrupted; seed {run.Options.Seed}"],
+        { Failure: { } failure } => [$"FAILED with seed {run.Options.Seed}: {failure}",
+            $"to repeat its episodes: {run.Options.Repeat(faults, episodes + 1)} --keep DIR"],
+        _ => [$"passed: {episodes} episodes, seed {run.Options.Seed}"],
+    };
 }

@@ -81,11 +81,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             _clients.AwaitProgress("at the start");
             Thread[] background =
                 [InBackground(AssignReads), InBackground(() => RunPrograms(programs)), InBackground(PlayRounds)];
-            var schedule = new Schedule(run.Options.Seed, faults, cluster.Shape);
-            for (double began = run.History.Seconds; !IsEnough(nemesis, run.History.Seconds - began);)
-            {
-                nemesis.Play(schedule.Next());
-            }
+            PlayEpisodes(nemesis);
             _finishing = true;
             run.Await("the programs", () => background.Any(t => t.IsAlive) ? "a round is still running" : null);
             Verify(programs, snapshots);
@@ -97,6 +93,17 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         return new Report(run, cluster).Write(
             [.. nemesis.Coverage.Table(faults), .. Figures(nemesis, programs.Rounds, snapshots)],
             faults, nemesis.Episodes.Count);
+    }
+
+    private void PlayEpisodes(Nemesis nemesis)
+    {
+        using UndisturbedRecoveries? recoveries = faults is [Fault.Watchdog] ? new(run, cluster) : null;
+        var schedule = new Schedule(run.Options.Seed, faults, cluster.Shape);
+        for (double began = run.History.Seconds; !IsEnough(nemesis, run.History.Seconds - began);)
+        {
+            nemesis.Play(schedule.Next());
+        }
+        recoveries?.Finish();
     }
 
     private IEnumerable<string> Figures(Nemesis nemesis, int rounds, Snapshots? snapshots)
@@ -121,10 +128,12 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         }
     }
 
-    private bool IsEnough(Nemesis nemesis, double seconds) =>
-        run.Options.Kills is { } kills ? nemesis.StallsMillis.Count >= kills
-        : run.Options.Episodes is { } episodes ? nemesis.Episodes.Count >= episodes
-        : seconds >= run.Options.Minutes * 60.0;
+    private bool IsEnough(Nemesis nemesis, double seconds) => run.Options switch
+    {
+        { Kills: { } kills } => nemesis.StallsMillis.Count >= kills,
+        { Episodes: { } episodes } => nemesis.Episodes.Count >= episodes,
+        _ => seconds >= run.Options.Minutes * 60.0,
+    };
 
     private void AssignReads()
     {

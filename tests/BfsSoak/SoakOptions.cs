@@ -26,6 +26,7 @@ internal sealed record SoakOptions
                           slow mtu address tcp nat rotate set move invite join resize
                           snapshot delete schedule revert fsck rescue
                           typo invalid second keys used mismatch timeout dry force
+          --window N      with --faults watchdog alone: each replica recovers every N seconds; default 120
           --concurrency   no nemesis: only random programs that share files and locks, four on each of three mounts;
                           an episode is a round of theirs
           --rounds LIST   with it, only these kinds of round, or all but these (no-KIND):
@@ -46,6 +47,11 @@ internal sealed record SoakOptions
         Faults of the network and of disks need root.
         The exit code is 0 if nothing was found, 1 if something was, and 2 if the arguments are wrong.
         """;
+
+    private const int UsualWindowSeconds = 120;
+
+    /// <summary>How often each replica recovers on schedule, and how long a recovery may take.</summary>
+    public int WindowSeconds { get; init; } = UsualWindowSeconds;
 
     public int Minutes { get; init; } = 5;
 
@@ -139,6 +145,7 @@ internal sealed record SoakOptions
                 "--minutes" => options with { Minutes = Number(1) },
                 "--episodes" => options with { Episodes = Number(1) },
                 "--kills" => options with { Kills = Number(1) },
+                "--window" => options with { WindowSeconds = Number(1) },
                 "--seed" => options with { Seed = Number(0) },
                 "--tolerate" => Value() == "crashes" ? options with { IsCrashOnly = true }
                     : throw new FormatException("--tolerate takes only crashes"),
@@ -158,9 +165,11 @@ internal sealed record SoakOptions
                 _ => throw new FormatException($"unknown argument '{name}'"),
             };
         }
-        string what = options.IsCrashOnly ? "crash-only fault" : "fault";
-        options = faults is null ? options
-            : options with { ChosenFaults = ParseList(what, options.ToleratedFaults, faults) };
+        if (faults is not null)
+        {
+            string what = options.IsCrashOnly ? "crash-only fault" : "fault";
+            options = options with { ChosenFaults = ParseList(what, options.ToleratedFaults, faults) };
+        }
         return options.Mistake() is { } mistake ? throw new FormatException(mistake) : options;
     }
 
@@ -171,6 +180,7 @@ internal sealed record SoakOptions
     public string Repeat(Fault[] faults, int episodes) => $"scripts/soak.sh --seed {Seed} --episodes {episodes}"
         + (Concurrency ? " --concurrency" + ProgramSelection : Selection("--faults", ToleratedFaults, faults))
         + string.Concat(Shape.Options.Select(word => $" {word}"))
+        + (WindowSeconds == UsualWindowSeconds ? "" : $" --window {WindowSeconds}")
         + (Size is null ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
 
     private static string NameOf<T>(T value) where T : struct, Enum => value.ToString().ToLowerInvariant();
@@ -195,6 +205,7 @@ internal sealed record SoakOptions
     {
         { OtherBuild: { } build } when !File.Exists(build) => $"--bfs: there is no file {build}",
         { IsCrashOnly: false, Replicas: not null } => "--replicas needs --tolerate crashes",
+        { WindowSeconds: not UsualWindowSeconds, Faults: not [Fault.Watchdog] } => "--window needs --faults watchdog",
         { Replicas: not (null or 3 or 5) } => "--replicas must be 3 or 5",
         { Concurrency: true } and ({ ChosenFaults: not null } or { Kills: not null }) =>
             "--concurrency runs without the nemesis: leave out --faults and --kills",

@@ -29,9 +29,13 @@ internal static class SoakProgram
         try
         {
             SoakOptions options = SoakOptions.Parse(arguments);
-            return options.DryRun ? ListEpisodes(options)
-                : options.Scratch is null ? Sandbox.Run(options, arguments)
-                : options.Concurrency ? ConcurrencyRun.Execute(options) : Soak.Execute(options);
+            return options switch
+            {
+                { DryRun: true } => ListEpisodes(options),
+                { Scratch: null } => Sandbox.Run(options, arguments),
+                { Concurrency: true } => ConcurrencyRun.Execute(options),
+                _ => Soak.Execute(options),
+            };
         }
         catch (FormatException e)
         {

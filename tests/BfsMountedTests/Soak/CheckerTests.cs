@@ -87,10 +87,10 @@ public sealed class CheckerTests
     [InlineData("a/p Open round-1; soak Full; soak Calm; a/p Error round-1 FAILED git")]
     [InlineData("soak Skew; " + Synced + "soak Calm; a/w Dated a/append-1 7200")]
     [InlineData("s Checkpoint replica-0 128 aa; s Checkpoint replica-1 128 aa; s Checkpoint replica-1 256 bb")]
-    public void What_the_manual_allows_passes(string history) => Assert.All(Check(history), Assert.Null);
+    public void A_history_that_the_manual_allows_passes(string history) => Assert.All(Check(history), Assert.Null);
 
     [Fact]
-    public void Blocks_say_whose_they_are_and_where_they_belong()
+    public void A_block_names_its_file_and_offset()
     {
         byte[] damaged = Blocks.Make("a/append-1", 5, 1, 7);
         damaged[^1] ^= 1;

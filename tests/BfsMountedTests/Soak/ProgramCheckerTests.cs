@@ -95,7 +95,7 @@ public sealed class ProgramCheckerTests
     [InlineData(Named + "c/p Renaming r/n 0; " + BFinds + "0")]
     [InlineData(Renamed + "soak Rollback; " + BFinds + "100; b/p Failed r/n ESTALE pread")]
     [InlineData("soak Doomed a; soak Round s; a/p Got r/f 1 0 call 7")]
-    public void What_the_manual_allows_passes(string history) => Assert.All(Check(history), Assert.Null);
+    public void A_history_that_the_manual_allows_passes(string history) => Assert.All(Check(history), Assert.Null);
 
     [Fact]
     public void A_finding_names_the_write_that_was_read_the_one_that_was_due_and_why()

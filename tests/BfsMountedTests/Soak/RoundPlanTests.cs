@@ -25,7 +25,7 @@ public sealed class RoundPlanTests
     }
 
     [Fact]
-    public void What_the_options_leave_out_never_comes()
+    public void Rounds_have_nothing_that_the_options_exclude()
     {
         Round[] rounds = Rounds(1, "--rounds", "no-sleep", "--activities", "peek,swap", "--signals", "none");
         Assert.DoesNotContain(rounds, r => r.Kind == RoundKind.Sleep || r.Signals != Signals.None);
@@ -34,7 +34,7 @@ public sealed class RoundPlanTests
     }
 
     [Fact]
-    public void Rounds_at_home_first_wait_for_holders_without_visits_unless_home_is_left_out()
+    public void A_homes_round_begins_without_visits_unless_home_is_excluded()
     {
         Assert.All(Rounds(1, "--rounds", "homes,kill"), round =>
         {

@@ -11,7 +11,7 @@ public sealed class ScheduleTests
     private static readonly Fault[] s_injected = [.. Enum.GetValues<Fault>().Where(f => f.IsInjected())];
 
     [Fact]
-    public void The_seed_alone_decides()
+    public void The_episodes_depend_only_on_the_seed()
     {
         Assert.Equal(JsonSerializer.Serialize(Episodes(1, 20)), JsonSerializer.Serialize(Episodes(1, 20)));
         Assert.NotEqual(JsonSerializer.Serialize(Episodes(1, 20)), JsonSerializer.Serialize(Episodes(2, 20)));

@@ -60,8 +60,11 @@ internal static class Blocks
         }
         string owner = Encoding.ASCII.GetString(block.AsSpan(PathOffset..HeaderBytes)).TrimEnd('\0');
         int version = BinaryPrimitives.ReadInt32LittleEndian(block.AsSpan(4));
-        return owner != path ? $"of:{owner}"
-            : BinaryPrimitives.ReadInt32LittleEndian(block) == index ? $"{version}" : $"{version}{Misplaced}";
+        if (owner != path)
+        {
+            return $"of:{owner}";
+        }
+        return BinaryPrimitives.ReadInt32LittleEndian(block) == index ? $"{version}" : $"{version}{Misplaced}";
     }
 
     /// <summary>Derives everything behind the header from the header.</summary>

@@ -99,10 +99,13 @@ internal sealed class FileModel(string path, int createdAt)
         }
         // An append lands early if the one before it was lost; fsync must then have failed.
         bool misplaced = block.EndsWith(Blocks.Misplaced) || index < write.First || index >= write.First + write.Count;
-        return write.Refused ? $"has version {version}, which a revoked client wrote"
-            : write.Line >= hiddenFrom ? $"has version {version}, written after this reader's client was revoked"
-            : misplaced && (Kind != FileKind.Append || acknowledged > 0) ? "holds data from another offset"
-            : version < acknowledged ? $"has version {version}, but fsync acknowledged version {acknowledged}"
-            : null;
+        return write switch
+        {
+            { Refused: true } => $"has version {version}, which a revoked client wrote",
+            _ when write.Line >= hiddenFrom => $"has version {version}, written after this reader's client was revoked",
+            _ when misplaced && (Kind != FileKind.Append || acknowledged > 0) => "holds data from another offset",
+            _ when version < acknowledged => $"has version {version}, but fsync acknowledged version {acknowledged}",
+            _ => null,
+        };
     }
 }

@@ -31,8 +31,11 @@ internal sealed class Register(string initial)
                 problem ??= found;
             }
         }
-        return version != initial ? problem ?? new Finding($"is {version}, which nobody wrote there")
-            : Staleness(-1, view) is { } stale ? problem ?? stale : null;
+        if (version != initial)
+        {
+            return problem ?? new Finding($"is {version}, which nobody wrote there");
+        }
+        return Staleness(-1, view) is { } stale ? problem ?? stale : null;
     }
 
     /// <summary>The writer's kernel may show a refused write until the file is locked again.</summary>

@@ -75,14 +75,19 @@ internal sealed class Update(MountState mount, Line began, string version)
         {
             return null;
         }
+        if (Flushed?.Number < view.Opened.Number)
+        {
+            return Promise("was flushed before this open", Flushed, view.Opened);
+        }
         // Without a flush, a mount that was cut off may have lost it with its lock.
         bool sure = !mount.Has(Excuse.CutOff);
-        return Flushed?.Number < view.Opened.Number ? Promise("was flushed before this open", Flushed, view.Opened)
-            : (sure ? Released ?? Flushed : Flushed) is { } end && end.Number < view.Locked?.Number
-                ? Promise("was written before this lock", end, view.Locked)
-            : sure && mount == view.Mount && (Returned?.Number <= view.Began || began.Number == view.Began)
-                ? Promise("was written on this mount")
-            : null;
+        Line? end = sure ? Released ?? Flushed : Flushed;
+        if (end is not null && end.Number < view.Locked?.Number)
+        {
+            return Promise("was written before this lock", end, view.Locked);
+        }
+        return sure && mount == view.Mount && (Returned?.Number <= view.Began || began.Number == view.Began)
+            ? Promise("was written on this mount") : null;
     }
 
     private Finding Promise(string why, params Line[] lines) =>

@@ -19,10 +19,15 @@ internal sealed class FalseAnswers(ClusterConfig config, ReplicaId id, ISigner s
     }
 
     /// <returns>Null if it says nothing.</returns>
-    public byte[]? To(ReadOnlySpan<byte> query) =>
-        MonitorProtocol.TryReadQuery(query, out ulong nonce) ? Status(nonce)
-        : MemberQuery.TryParse(query, out _) && _members != Members.NotAtAll ? LastChange(MemberQuery.SerialOf(query))
-        : null;
+    public byte[]? To(ReadOnlySpan<byte> query)
+    {
+        if (MonitorProtocol.TryReadQuery(query, out ulong nonce))
+        {
+            return Status(nonce);
+        }
+        return MemberQuery.TryParse(query, out _) && _members != Members.NotAtAll
+            ? LastChange(MemberQuery.SerialOf(query)) : null;
+    }
 
     /// <summary>It is well, and anywhere. Its checkpoint is one that no correct replica reaches.</summary>
     private byte[] Status(ulong nonce)

@@ -46,7 +46,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
             Fault.Cut => _network.Cut(targets, variant),
             Fault.Slow => _network.Slow(targets, variant),
             Fault.Mtu => _network.ShrinkMtu(targets, variant),
-            Fault.Address => _network.SilenceAddress(targets, variant),
+            Fault.Address => _network.SilenceAddress(targets, variant, allAnswer: unimpaired.Length == cluster.N),
             Fault.Tcp => _network.BlockTcp(targets, variant),
             Fault.Power => CutPower(targets, deferSyncs: variant % 4 != 0),
             Fault.Full => Fill(targets),
@@ -103,7 +103,8 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
 
     private static ActiveFault Kill(Replica[] targets, bool withMonitors)
     {
-        int[] pids = [.. targets.SelectMany(r => withMonitors ? r.Machine.Processes : r.Pid is { } pid ? [pid] : [])];
+        int[] pids = withMonitors
+            ? [.. targets.SelectMany(r => r.Machine.Processes)] : [.. targets.Select(r => r.Pid).OfType<int>()];
         Array.ForEach(pids, pid => Posix.Signal(pid, Posix.Kill));
         foreach (Replica replica in targets)
         {

@@ -43,6 +43,12 @@ internal sealed class Liar(Run run, Cluster cluster, Clients clients)
             + $"{run.History.Seconds - began:F1} s: {charge!.Text}",
             Repair: () => isHealed = !cluster.Admin.Bfs("fault heal", $"{target.Id}").Failed,
             // Another fault may have kept it from answering.
-            Finish: () => _ = isHealed ? "" : cluster.Admin.Insist("fault heal", $"{target.Id}"));
+            Finish: () =>
+            {
+                if (!isHealed)
+                {
+                    cluster.Admin.Insist("fault heal", $"{target.Id}");
+                }
+            });
     }
 }

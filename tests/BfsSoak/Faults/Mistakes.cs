@@ -29,7 +29,10 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
                 (cluster.HostOf(cluster.Replicas[(id + 1) % cluster.N]), "is the machine of|has port|does not resolve"),
             ];
         // Where two replicas may fail, they may share a machine.
-        hosts = cluster.Network is not null && cluster.Shape.F > 1 ? hosts[..^1] : hosts;
+        if (cluster.Network is not null && cluster.Shape.F > 1)
+        {
+            hosts = hosts[..^1];
+        }
         (string host, string reason) = hosts[variant / cluster.N % hosts.Length];
         string command = Pick(variant / 16, "replica replace", "replica invite", "replica move");
         return _refusals.Refused(cluster.Admin, reason, command, $"{id}", "--host", host);

@@ -51,11 +51,18 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         Settle(episode);
         active.ForEach(a => a.Fault.Check?.Invoke());
         _injector.Audit();
+        List<Fault> occurred = [.. active.Select(a => a.Injection.Fault)];
         // A fault without targets concerns the mounts or all replicas, and so those behind NAT too.
-        bool metNat = active.Any(a => cluster.Replicas.Any(r => r.Machine.IsBehindNat
-            && (a.Injection.Targets.Length == 0 || a.Injection.Targets.Contains(r.Id))));
-        Coverage.Add([.. active.Select(a => a.Injection.Fault), .. metNat ? [Fault.Nat] : Array.Empty<Fault>(),
-            .. cluster.ScheduledRecoveries > recoveries ? [Fault.Watchdog] : Array.Empty<Fault>()]);
+        if (active.Any(a => cluster.Replicas.Any(r => r.Machine.IsBehindNat
+            && (a.Injection.Targets.Length == 0 || a.Injection.Targets.Contains(r.Id)))))
+        {
+            occurred.Add(Fault.Nat);
+        }
+        if (cluster.ScheduledRecoveries > recoveries)
+        {
+            occurred.Add(Fault.Watchdog);
+        }
+        Coverage.Add(occurred);
         _episodes.Add((began, run.History.Seconds));
         CheckCharges();
     }

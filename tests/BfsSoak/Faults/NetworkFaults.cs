@@ -71,7 +71,8 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
     }
 
     /// <summary>Every two machines keep an address that works.</summary>
-    public ActiveFault SilenceAddress(Replica[] targets, int variant)
+    /// <param name="allAnswer">No other fault is in the way, so "bfs doctor" must name the silent address.</param>
+    public ActiveFault SilenceAddress(Replica[] targets, int variant, bool allAnswer)
     {
         Replica[] dualStack = [.. targets.Where(r => variant % 2 == 0 && Network.IsDualStack(r.Machine))];
         if (dualStack.Length == 0)
@@ -79,11 +80,18 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
             return Of($"listed a silent address first for {Replica.Names(targets)}",
                 MachinesOf(targets).Select(Network.Names.AddSilentAddress));
         }
-        return Of($"silenced the IPv4 address of {Replica.Names(dualStack)}",
+        ActiveFault silenced = Of($"silenced the IPv4 address of {Replica.Names(dualStack)}",
             from target in MachinesOf(dualStack)
             from other in cluster.Machines
             where other != target && Network.IsDualStack(other)
             select Network.Cut(other, target, onlyIPv4: true));
+        if (allAnswer)
+        {
+            string named = $"but not at {Network.Of(dualStack[0].Machine).IPv4}";
+            run.Retry("bfs doctor to name the silent address",
+                () => cluster.Admin.Bfs("doctor", "--json").Output is var said && said.Contains(named) ? null : said);
+        }
+        return silenced;
     }
 
     private static Machine[] MachinesOf(Replica[] replicas) => [.. replicas.Select(r => r.Machine)];

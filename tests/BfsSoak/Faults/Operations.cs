@@ -64,10 +64,27 @@ internal sealed class Operations(Run run, Cluster cluster, Clients clients)
         // A listen address is for one public address, so behind NAT the replica would not come back by itself.
         if (variant % 2 == 0 && !replica.Machine.IsBehindNat)
         {
-            return new ActiveFault($"moved replica {replica.Id} to port {cluster.MoveToNewPort(replica.Id)}");
+            if (variant % 4 == 0 && cluster.Network is { } network)
+            {
+                return MoveToSpareAddress(replica, network);
+            }
+            string port = cluster.NewPort();
+            cluster.MoveInPlace(replica.Id, "--port", port);
+            return new ActiveFault($"moved replica {replica.Id} to port {port}");
         }
         Replica moved = cluster.MoveToNewMachine(replica.Id);
         return new ActiveFault($"moved replica {replica.Id} with its state to machine {moved.Machine.Name}");
+    }
+
+    /// <summary>And back, because other faults know only a machine's usual addresses.</summary>
+    private ActiveFault MoveToSpareAddress(Replica replica, Network network)
+    {
+        Action removeAddress = network.AddSpareAddress(replica.Machine);
+        cluster.MoveInPlace(replica.Id, "--host", network.Of(replica.Machine).SpareAddress);
+        run.Await($"replica {replica.Id} at its machine's other address", cluster.CaughtUp());
+        cluster.MoveInPlace(replica.Id, "--host", cluster.HostOf(replica));
+        removeAddress();
+        return new ActiveFault($"moved replica {replica.Id} to another address of its machine, and back");
     }
 
     private static long InodesOf(Mount mount) => long.Parse(

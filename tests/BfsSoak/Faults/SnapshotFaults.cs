@@ -46,7 +46,10 @@ internal sealed class SnapshotFaults(Run run, Cluster cluster, Clients clients, 
         {
             return null;
         }
-        chosen = variant % 3 == 0 ? chosen : [chosen[variant / 3 % chosen.Length]];
+        if (variant % 3 != 0)
+        {
+            chosen = [chosen[variant / 3 % chosen.Length]];
+        }
         if (chosen.FirstOrDefault(IsChecked) is { } wanted)
         {
             DeleteUnsigned(wanted.Name, variant / 64);

@@ -12,6 +12,9 @@ internal sealed record Attachment(Machine Machine, int Number, bool HasIPv6)
     /// <summary>Unused. Only its last bit differs from <see cref="IPv4"/>, so resolvers prefer neither.</summary>
     public string SilentAddress => AddressAt(0);
 
+    /// <summary>Unused, except while a replica has moved there.</summary>
+    public string SpareAddress => $"198.18.{128 + (Number / 250)}.{1 + (Number % 250)}";
+
     public string? IPv6 => HasIPv6 ? $"2001:db8::{Number + 1:x}" : null;
 
     /// <summary>Its port of the bridge.</summary>

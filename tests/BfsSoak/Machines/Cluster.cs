@@ -13,9 +13,6 @@ internal readonly record struct Equipment(bool Disks, bool Clocks, bool IPv6, bo
 /// <summary>Replicas on machines of their own and an administrator's machine, set up as the manual says.</summary>
 internal sealed partial class Cluster : IDisposable
 {
-    /// <summary>One of four replicas recovers every 30 s.</summary>
-    private const int WatchdogSeconds = 120;
-
     /// <summary>For replicas that move. The NAT routers forward these ports too.</summary>
     private const int FirstSparePort = 7010;
     private const int SparePorts = 90;
@@ -85,7 +82,8 @@ internal sealed partial class Cluster : IDisposable
             throw new SoakFailure(failed.Output);
         }
         JsonNode config = JsonNode.Parse(File.ReadAllText(Admin.PathOf("cluster.json")))!;
-        config["watchdogSeconds"] = scheduledRecoveries ? WatchdogSeconds : 0;
+        config["watchdogSeconds"] = scheduledRecoveries ? _run.Options.WindowSeconds : 0;
+        config["recoveryAlarmSeconds"] = _run.Options.WindowSeconds;
         if (_run.Options.SyncVotes)
         {
             config["syncVotes"] = true;
@@ -152,15 +150,13 @@ internal sealed partial class Cluster : IDisposable
         return Install(successor);
     }
 
-    /// <summary>The replica restarts by itself.</summary>
-    public string MoveToNewPort(int id)
+    /// <summary>To another port or address of its machine. The replica restarts by itself.</summary>
+    public void MoveInPlace(int id, params string[] place)
     {
-        string port = NewPort();
         int? before = Replicas[id].Pid;
-        Readdress("replica move", id, ["--port", port]);
+        Readdress("replica move", id, place);
         _run.Await($"replica {id} to restart", () => Replicas[id].Pid is { } pid && pid != before ? null : $"{Status}");
         Watch();
-        return port;
     }
 
     /// <summary>Its key and state go with it.</summary>

@@ -49,9 +49,9 @@ internal static class Command
     public static bool Exists(string program) => !Run("sh", "-c", "command -v \"$0\"", program).Failed;
 
     /// <summary>Removes a FUSE mount, if there is one, without asking its relay, which may be a zombie.</summary>
-    public static void Detach(string mountPoint) => _ = Posix.User == 0
-        ? Run("umount", "--lazy", "--force", "--no-canonicalize", "--internal-only", mountPoint)
-        : Run("fusermount3", "-u", "-z", mountPoint);
+    public static void Detach(string mountPoint) => Run(Posix.User == 0
+        ? ["umount", "--lazy", "--force", "--no-canonicalize", "--internal-only", mountPoint]
+        : ["fusermount3", "-u", "-z", mountPoint]);
 
     /// <summary>
     /// The processes that were started with "NAME=VALUE" in their environment, and their descendants.

@@ -32,7 +32,10 @@ internal sealed class HolderCensus
             return;
         }
         _samples++;
-        _sideBySide += AreSeveral(holders) ? 1 : 0;
+        if (AreSeveral(holders))
+        {
+            _sideBySide++;
+        }
         foreach (Holder holder in holders)
         {
             // The counts begin again with each delegation.

@@ -12,6 +12,7 @@ internal sealed class Network
     private const int SmallMtu = 1280;
 
     private readonly Lock _lock = new();
+    private readonly string _script;
     private readonly bool _hasIPv6;
     private readonly List<Attachment> _attachments = [];
 
@@ -21,9 +22,9 @@ internal sealed class Network
     /// <param name="hasIPv6">Machines that are not behind NAT get an address of each IP version.</param>
     public Network(Run run, bool hasIPv6)
     {
-        _hasIPv6 = hasIPv6;
+        (_script, _hasIPv6) = (Path.GetFullPath(Path.Combine(run.Options.Scripts, "netns.sh")), hasIPv6);
         Names = new HostNames(run);
-        Command.Must("sh", "-ec", "ip link set lo up; ip link add name switch type bridge; ip link set switch up");
+        Command.Must(_script, "switch");
     }
 
     public HostNames Names { get; }
@@ -46,20 +47,25 @@ internal sealed class Network
             _attachments.Add(attachment);
         }
         Names.Add(attachment);
-        Command.Must("sh", "-ec", """
-            touch "$0"
-            unshare --net="$0" ip link set lo up
-            ip link add name "$1" master switch up type veth peer name eth0 netns "$0"
-            """, attachment.Edge, attachment.Port);
-        AtEdge(machine, $"ip address add {attachment.IPv4}/16 dev eth0; ip link set eth0 up"
-            + (attachment.IPv6 is { } address ? $"; ip address add {address}/64 dev eth0 nodad" : ""));
+        string[] second = attachment.IPv6 is { } address ? [$"{address}/64"] : [];
+        Command.Must([_script, "plug", attachment.Edge, attachment.Port, $"{attachment.IPv4}/16", .. second]);
         if (machine.IsBehindNat)
         {
-            ConnectToRouter(attachment);
+            Command.Must(_script, "nat", NamespaceOf(machine), attachment.Edge);
         }
     }
 
+    public Attachment Of(Machine machine) => Attachments.First(a => a.Machine == machine);
+
     public bool IsDualStack(Machine machine) => Of(machine).IPv6 is not null;
+
+    /// <summary>Gives a machine <see cref="Attachment.SpareAddress"/> too.</summary>
+    /// <returns>The repair.</returns>
+    public Action AddSpareAddress(Machine machine)
+    {
+        AtEdge(machine, $"ip address add {Of(machine).SpareAddress}/16 dev eth0");
+        return () => AtEdge(machine, $"ip address delete {Of(machine).SpareAddress}/16 dev eth0");
+    }
 
     /// <summary>Packets in this direction vanish without an error.</summary>
     /// <param name="onlyIPv4">IPv6 still works.</param>
@@ -153,33 +159,6 @@ internal sealed class Network
     }
 
     private static bool Works(string script) => !Command.Run("unshare", "--net", "sh", "-ec", script).Failed;
-
-    /// <summary>The router forwards the replicas' ports, maps others at random, and has no NAT loopback.</summary>
-    private void ConnectToRouter(Attachment attachment)
-    {
-        string inside = NamespaceOf(attachment.Machine);
-        Command.Must("sh", "-ec", $"""
-            touch "$0"
-            unshare --net="$0" ip link set lo up
-            ip link add name inside netns "$1" type veth peer name eth0 netns "$0"
-            nsenter --net="$0" sh -ec "ip address add {PrivateAddress}/24 dev eth0; ip link set eth0 up
-                ip route add default via 10.0.0.1"
-            """, inside, attachment.Edge);
-        AtEdge(attachment.Machine, $$"""
-            ip address add 10.0.0.1/24 dev inside
-            ip link set inside up
-            echo 1 >/proc/sys/net/ipv4/ip_forward
-            nft 'table ip nat {
-              chain in {
-                type nat hook prerouting priority dstnat; iifname eth0 udp dport 7000-7099 dnat to {{PrivateAddress}}
-                iifname eth0 tcp dport 7000-7099 dnat to {{PrivateAddress}}
-              }
-              chain out { type nat hook postrouting priority srcnat; oifname eth0 masquerade random; }
-            }'
-            """);
-    }
-
-    private Attachment Of(Machine machine) => Attachments.First(a => a.Machine == machine);
 
     private void AtEdge(Machine machine, string script) =>
         Command.Must("nsenter", $"--net={Of(machine).Edge}", "sh", "-ec", script);

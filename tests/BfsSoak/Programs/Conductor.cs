@@ -83,9 +83,16 @@ internal sealed class Conductor(Run run, Cluster cluster)
     /// <returns>The same for this phase.</returns>
     private Action? Play(Round round, Phase phase, Player[] players, Mount focus, Action? resume)
     {
-        _generation += phase.KeepsNames ? 0 : 1;
-        ILookup<Part, Player> parts = players.ToLookup(p =>
-            p.Mount != focus ? phase.Others : p.Index == 0 ? phase.Lead : phase.Neighbours);
+        if (!phase.KeepsNames)
+        {
+            _generation++;
+        }
+        ILookup<Part, Player> parts = players.ToLookup(p => (p.Mount == focus, p.Index) switch
+        {
+            (false, _) => phase.Others,
+            (true, 0) => phase.Lead,
+            _ => phase.Neighbours,
+        });
         Player[] In(params Mode[] modes) => [.. parts.Where(p => modes.Contains(p.Key.Mode)).SelectMany(p => p)];
         foreach (IGrouping<Part, Player> part in parts)
         {

@@ -30,10 +30,16 @@ internal sealed unsafe partial record FileLock(LockCall Call, int First, int Cou
     private void Set(int file, short type, bool waits, string what)
     {
         const int NonBlocking = 4, SetLock = 6, SetOfdLock = 37;
+        if (Call == LockCall.Flock)
+        {
+            int operation = type switch { ReadLock => 1, WriteLock => 2, _ => 8 };
+            Posix.Must(flock(file, waits ? operation : operation | NonBlocking), what);
+            return;
+        }
         var range = new Range { Type = type, Start = (long)First * Blocks.Size, Length = (long)Count * Blocks.Size };
-        Posix.Must(Call == LockCall.Flock
-            ? flock(file, type switch { ReadLock => 1, WriteLock => 2, _ => 8 } | (waits ? 0 : NonBlocking))
-            : fcntl(file, (Call == LockCall.Ofd ? SetOfdLock : SetLock) + (waits ? 1 : 0), &range), what);
+        int command = Call == LockCall.Ofd ? SetOfdLock : SetLock;
+        // The command that waits has the next number.
+        Posix.Must(fcntl(file, waits ? command + 1 : command, &range), what);
     }
 
     [LibraryImport("libc", SetLastError = true)]

@@ -38,7 +38,10 @@ internal sealed class Recorder(History history, string actor, string mountPoint,
         Descriptor file;
         try
         {
-            _ = statFirst ? Posix.SizeOf(PathOf(name)) : 0;
+            if (statFirst)
+            {
+                _ = Posix.SizeOf(PathOf(name));
+            }
             file = Keep(name, Posix.Open(PathOf(name), flags));
         }
         catch (PosixException e) when (e.Errno == PosixException.NoEntry)

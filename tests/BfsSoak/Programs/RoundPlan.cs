@@ -109,9 +109,12 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
     public Round Next()
     {
         RoundKind kind = NextKind();
-        bool busy = kind == RoundKind.Busy;
-        return new Round(kind, _random.Next(1000), busy && _random.Next(4) == 0 ? _random.Next(1, 3) : ProgramsPerMount,
-            busy ? OneOf(signals) : Signals.None, busy ? OneOf(1, 4, 15) : 15, PhasesOf(kind));
+        if (kind != RoundKind.Busy)
+        {
+            return new Round(kind, _random.Next(1000), ProgramsPerMount, Signals.None, 15, PhasesOf(kind));
+        }
+        return new Round(kind, _random.Next(1000), _random.Next(4) == 0 ? _random.Next(1, 3) : ProgramsPerMount,
+            OneOf(signals), OneOf(1, 4, 15), PhasesOf(kind));
     }
 
     /// <summary>Every chosen kind has its turn before one comes again; the short kinds fill the gaps.</summary>
@@ -194,7 +197,10 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
         }
         Activity chosen = _featured.Dequeue() | _random.GetItems(activities, _random.Next(3)).Union();
         // Peeking is of use only beside programs that write.
-        chosen |= chosen.HasFlag(Activity.Peek) ? OneOf(Activity.Flock, Activity.Pages, Activity.Records) : 0;
+        if (chosen.HasFlag(Activity.Peek))
+        {
+            chosen |= OneOf(Activity.Flock, Activity.Pages, Activity.Records);
+        }
         return _work.Activities & (_random.Next(8) == 0 ? ActivitySets.All : chosen);
     }
 

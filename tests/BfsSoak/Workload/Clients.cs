@@ -244,8 +244,12 @@ internal sealed partial class Clients(Run run, Cluster cluster)
                 && !outcome.Output.Contains("used already", StringComparison.Ordinal) ? outcome.Output : null);
             return !outcome!.Failed;
         });
-        return joined[0] != joined[1] ? rivals[joined[0] ? 0 : 1]
-            : throw new SoakFailure($"{(joined[0] ? "both" : "neither")} of two machines joined with one invitation");
+        return joined switch
+        {
+            [true, false] => rivals[0],
+            [false, true] => rivals[1],
+            _ => throw new SoakFailure($"{joined.Count(j => j)} of two machines joined with one invitation"),
+        };
     }
 
     private string? Admit(Func<string[], Client> enroll)

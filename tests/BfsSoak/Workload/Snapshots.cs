@@ -77,7 +77,11 @@ internal sealed class Snapshots(Run run, Cluster cluster, Clients clients)
                 return null;
             }
             Outcome outcome = cluster.Administration.Try("snapshot delete", [.. left, .. options]);
-            return outcome.Failed ? outcome.Output : Left() is [var kept, ..]
+            if (outcome.Failed)
+            {
+                return outcome.Output;
+            }
+            return Left() is [var kept, ..]
                 ? throw new SoakFailure($"snapshot {kept} is still listed after: {outcome.Output}") : null;
         });
     }

@@ -50,7 +50,10 @@ internal sealed class Writer(Worker worker, History history, string mount, strin
             {
                 history.Add(_actor, Step.Error, Name, e.Message);
                 // After an error nobody knows where an appended file ends. The others are written again.
-                _number += kind == FileKind.Append ? 1 : 0;
+                if (kind == FileKind.Append)
+                {
+                    _number++;
+                }
                 Thread.Sleep(500);
             }
         }
