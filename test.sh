@@ -43,6 +43,7 @@ install_tools() {
   need setcap libcap2-bin
   [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3
+  need nft nftables
   need spin spin
   need xz xz-utils
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
@@ -106,7 +107,7 @@ may_match() {
 build() {
   local project
   if [ "${#projects[@]}" = "${#all_projects[@]}" ]; then
-    dotnet build BfsFs.sln -c Release --nologo -v quiet && touch "$BFS_STAMP" "$BENCH_STAMP"
+    dotnet build BfsFs.sln -c Release --nologo -v quiet && touch "$BFS_STAMP" "$BENCH_STAMP" "$COMPARISON_STAMP"
     return
   fi
   for project in "${projects[@]}"; do

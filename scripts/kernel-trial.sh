@@ -145,7 +145,7 @@ fi
 if [ -n "$build" ]; then
   say "building ..."
   output=$(dotnet build "$BFS_ROOT/BfsFs.sln" -c Release --nologo -v quiet 2>&1) || die "$output"
-  touch "$BFS_STAMP" "$BENCH_STAMP"
+  touch "$BFS_STAMP" "$BENCH_STAMP" "$COMPARISON_STAMP"
 fi
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/bfs
 mkdir -p "$cache"

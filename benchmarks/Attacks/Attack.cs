@@ -6,13 +6,8 @@ namespace BfsBench;
 /// <summary>A faulty client or replica in the benchmark's own cluster.</summary>
 /// <param name="Name">Its name in figures and arguments.</param>
 /// <param name="What">A human-readable description.</param>
-/// <param name="Asked">The target for correct clients' throughput during the attack, relative to without it.</param>
-/// <param name="Known">Other systems' results, from Clement et al., "Making Byzantine Fault Tolerant Systems Tolerate
-/// Byzantine Faults" (NSDI 2009).</param>
-internal sealed record Attack(string Name, string What, double Asked, string Known)
+internal sealed record Attack(string Name, string What)
 {
-    private const string FaultyClientsElsewhere = "PBFT 0, Aardvark 1";
-
     /// <summary>The replica that attacks; null when clients do.</summary>
     public int? Replica { get; init; }
 
@@ -21,15 +16,14 @@ internal sealed record Attack(string Name, string What, double Asked, string Kno
 
     public static IReadOnlyList<Attack> All { get; } =
     [
-        new("large-to-primary", "a client that sends large requests to the primary alone", 0.8, FaultyClientsElsewhere),
-        new("partial-macs", "a client whose requests only the primary can authenticate", 0.8, FaultyClientsElsewhere),
-        new("new-sessions", "one that also changes its keys after each such request", 0.8, FaultyClientsElsewhere),
-        new("late-holder", "a client that takes note of others' changes late", 0.8, FaultyClientsElsewhere),
-        new("forgeries", "a client that floods replicas with requests in others' names", 0.8, FaultyClientsElsewhere),
-        new(LyingReplica.Slow, "a primary that delays all it may", 0.5, "PBFT 0.02, Aardvark 0.97") { Replica = 0 },
-        new(LyingReplica.Mute, "a mute replica", 0.9, "") { Replica = 3 },
-        new(LyingReplica.Greedy, "a replica that asks for everything as often as it can", 0.7,
-            "Aardvark 0.3 under a flood") { Replica = 3 },
+        new("large-to-primary", "a client that sends large requests to the primary alone"),
+        new("partial-macs", "a client whose requests only the primary can authenticate"),
+        new("new-sessions", "one that also changes its keys after each such request"),
+        new("late-holder", "a client that takes note of others' changes late"),
+        new("forgeries", "a client that floods replicas with requests in others' names"),
+        new(LyingReplica.Slow, "a primary that delays all it may") { Replica = 0 },
+        new(LyingReplica.Mute, "a mute replica") { Replica = 3 },
+        new(LyingReplica.Greedy, "a replica that asks for everything as often as it can") { Replica = 3 },
     ];
 
     /// <summary>The attack of a client by its name.</summary>

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Reflection;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
@@ -41,13 +42,21 @@ internal sealed class BenchCluster : IDisposable
         FaultModel tolerates = FaultModel.Byzantine, bool slowFlushes = false)
     {
         (_probe, _attack) = (probe, attack);
-        _service = echo ? EchoServer.Name : hosted ? HostedServer.Name : attack is not null ? SharedService.Name
-            : content is not null ? FileServiceName : stateBytes is null ? "null" : "pages";
+        _service = (echo, hosted, attack, content, stateBytes) switch
+        {
+            { echo: true } => EchoServer.Name,
+            { hosted: true } => HostedServer.Name,
+            { attack: not null } => SharedService.Name,
+            { content: not null } => FileServiceName,
+            { stateBytes: not null } => "pages",
+            _ => "null",
+        };
         Directory = new ClusterDirectory(_scratch.In("cluster"));
         try
         {
             _preload = slowFlushes ? SlowFlushes.Build(_scratch) : null;
-            Config = Found(mode, tolerates, clients, replicas, stateBytes ?? content?.DriveBytes ?? 1 << 20, change);
+            Config = Found(mode, tolerates, clients, mode == ClusterMode.NoRep ? 1 : replicas,
+                stateBytes ?? content?.DriveBytes ?? 1 << 20, change);
             if (content is not null)
             {
                 GrownState.Make(Directory, Config, content.Value);
@@ -73,7 +82,6 @@ internal sealed class BenchCluster : IDisposable
     private ClusterConfig Found(ClusterMode mode, FaultModel tolerates, int clients, int replicas, long stateBytes,
         Func<ClusterConfig, ClusterConfig>? change)
     {
-        replicas = mode == ClusterMode.NoRep ? 1 : replicas;
         ClusterConfig config = ClusterFounder.Create(Directory, new ClusterPlan
         {
             Mode = mode,
@@ -96,27 +104,25 @@ internal sealed class BenchCluster : IDisposable
 
     private Process Launch(int id)
     {
-        string[] options = [.. _probe ? ["--probe"] : Array.Empty<string>(),
-            .. _attack?.Replica == id ? ["--lie", _attack.Name] : Array.Empty<string>()];
-        return Launch(["serve", "--cluster", Directory.Path, "--id", $"{id}", "--service", _service, .. options],
+        string[] lie = _attack?.Replica == id ? ["--lie", _attack.Name] : [];
+        return Launch(typeof(BenchCluster).Assembly,
+            ["serve", "--cluster", Directory.Path, "--id", $"{id}", "--service", _service, $"--probe={_probe}", .. lie],
             _preload);
     }
 
     /// <summary>Starts another instance of this program in the given role.</summary>
-    public static Process Launch(params string[] arguments) => Launch(arguments, preload: null);
+    public static Process Launch(params string[] arguments) => Launch(typeof(BenchCluster).Assembly, arguments);
 
-    private static Process Launch(string[] arguments, string? preload)
+    public static Process Launch(Assembly program, string[] arguments, string? preload = null)
     {
         // The current process may be the test host rather than the benchmark program.
         bool isHost = System.IO.Path.GetFileNameWithoutExtension(Environment.ProcessPath) == "dotnet";
-        var start = new ProcessStartInfo(isHost ? Environment.ProcessPath! : "dotnet",
-            [typeof(BenchCluster).Assembly.Location])
+        var start = new ProcessStartInfo(isHost ? Environment.ProcessPath! : "dotnet", [program.Location, .. arguments])
         {
             UseShellExecute = false,
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
         };
-        Array.ForEach(arguments, start.ArgumentList.Add);
         // Killed servers would leave the runtime's diagnostic pipes in the temporary directory.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         if (preload is not null)
@@ -172,12 +178,15 @@ internal sealed class BenchCluster : IDisposable
         using UdpTransport? inVain = deaf is null ? null : UdpTransport.ForClient(deaf.Config);
         LyingReplica? liar = inVain is null
             ? null : new LyingReplica(lie!, config, pages, transport, inVain, exchange);
-        IServerEngine engine = service == EchoServer.Name ? new EchoServer(config, transport)
-            : config.Mode == ClusterMode.NoRep
-            ? new NoRepServer(config, pages, NewService(service, config), transport, new SystemEntropy())
-            : new Replica(self, config, pages, NewService(service, config), (INetwork?)liar ?? transport,
+        IServerEngine engine = (service, config.Mode) switch
+        {
+            (EchoServer.Name, _) => new EchoServer(config, transport),
+            (_, ClusterMode.NoRep) =>
+                new NoRepServer(config, pages, NewService(service, config), transport, new SystemEntropy()),
+            _ => new Replica(self, config, pages, NewService(service, config), (INetwork?)liar ?? transport,
                 new SystemEntropy(), exchange,
-                new FileStableStore(directory.StableStore(self), config.N + config.Clients.Count), votes);
+                new FileStableStore(directory.StableStore(self), config.N + config.Clients.Count), votes),
+        };
         if (engine is Replica replica)
         {
             replica.StateTransferred = report => Console.WriteLine(
@@ -192,9 +201,9 @@ internal sealed class BenchCluster : IDisposable
                     replica.RestartLog();
                 }
             };
+            engine = probe ? new ViewChangeProbe(replica, transport) : liar?.Around(replica) ?? engine;
         }
-        _ = new ServerOnLoop(loop, transport, engine is not Replica inner ? engine
-            : probe ? new ViewChangeProbe(inner, transport) : liar?.Around(inner) ?? engine);
+        _ = new ServerOnLoop(loop, transport, engine);
         // Exit if the benchmark is killed.
         int parent = Posix.ParentProcess();
         void StopIfAlone()

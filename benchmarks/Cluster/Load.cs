@@ -156,7 +156,10 @@ internal sealed class Load : IDisposable
             {
                 _sent[tag] = Stopwatch.GetTimestamp();
                 (byte[] operation, bool readOnly) = _operations();
-                _underWay += Client.TryInvoke(operation, readOnly, tag) ? 1 : 0;
+                if (Client.TryInvoke(operation, readOnly, tag))
+                {
+                    _underWay++;
+                }
             }
         }
 

@@ -54,8 +54,14 @@ internal static class SustainedWrite
             () => seconds = file.Write(written =>
             {
                 Volatile.Write(ref done, written);
-                memory = written % 16 == 0 || written == early ? Math.Max(memory, meter.ReplicaMemoryBytes) : memory;
-                earlyMemory = written == early ? memory : earlyMemory;
+                if (written % 16 == 0 || written == early)
+                {
+                    memory = Math.Max(memory, meter.ReplicaMemoryBytes);
+                }
+                if (written == early)
+                {
+                    earlyMemory = memory;
+                }
             }));
         Add("write", "MB/s", file.Bytes / 1e6 / seconds);
         Add("median-small-write", "ms", Statistics.Median(waits.Select(wait => wait.Millis)));

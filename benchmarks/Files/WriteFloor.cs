@@ -11,7 +11,7 @@ namespace BfsBench;
 /// </summary>
 internal static class WriteFloor
 {
-    public const string CommandName = "floor-node";
+    private const string CommandName = "floor-node";
 
     private const int Replicas = 4;
 
@@ -50,7 +50,10 @@ internal static class WriteFloor
                     start, null, text =>
                     {
                         output += text;
-                        _ = output.Contains('\n') && firstLine.TrySetResult(output.Split('\n')[0]);
+                        if (output.Contains('\n'))
+                        {
+                            firstLine.TrySetResult(output.Split('\n')[0]);
+                        }
                     }) is { } problem ? throw new BenchException(problem) : output;
             }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
     }

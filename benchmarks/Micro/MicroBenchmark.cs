@@ -14,8 +14,9 @@ internal static class MicroBenchmark
         IReadOnlyList<MicroGroup> groups = settings.Clients is { } clients
             ? [.. clients.Select(MicroPlan.Basic)] : MicroPlan.Groups(settings.Quick);
         int runs = settings.Runs ?? 3;
-        var times = new MicroTimes(TimeSpan.FromSeconds(settings.Quick ? 1 : 5), TimeSpan.FromSeconds(settings.Quick
-            ? 0.1 : 0.25), TimeSpan.FromSeconds(settings.Quick ? 0.25 : 0.75));
+        MicroTimes times = settings.Quick
+            ? new(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(0.1), TimeSpan.FromSeconds(0.25))
+            : new(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(0.25), TimeSpan.FromSeconds(0.75));
         Output.WithProgress("micro-benchmarks", groups.Sum(g => runs * g.Operations.Count * (g.Variants.Count + 1)),
             onDone =>
         {

@@ -9,14 +9,14 @@ internal static class HtmlReport
 {
     private const string Style = """
         body { font-family: sans-serif; max-width: 60em; margin: 2em auto; padding: 0 1em; color: #222 }
-        figure { margin: 2em 0 } svg { max-width: 100%; height: auto }
+        figure { margin: 2em 0 } img { max-width: 100%; height: auto }
         table { border-collapse: collapse; font-size: .85em } td, th { padding: .2em .6em; border-bottom: 1px solid #ddd; text-align: right }
         td:first-child, th:first-child { text-align: left } .note { color: #555 }
         """;
 
     /// <param name="notes">What somebody who looks at the figures has to know, beside them.</param>
     /// <param name="origin">What they ran on, or where they are from.</param>
-    public static string Render(IReadOnlyList<RunFigures> runs, IReadOnlyList<string> notes, string title,
+    public static string Render(IReadOnlyList<Figure> figures, IReadOnlyList<string> notes, string title,
         string origin)
     {
         var html = new StringBuilder();
@@ -39,11 +39,14 @@ internal static class HtmlReport
             }
             html.Append("</ul>\n");
         }
-        foreach (Plot plot in PlotCatalog.For(runs))
+        foreach (Plot plot in PlotCatalog.For(figures))
         {
-            html.Append(CultureInfo.InvariantCulture, $"<figure>\n{plot.ToSvg()}</figure>\n");
+            // Not inline: the clip paths of all plots have the same names.
+            string image = $"data:image/svg+xml;base64,{Convert.ToBase64String(Encoding.UTF8.GetBytes(plot.ToSvg()))}";
+            html.Append(CultureInfo.InvariantCulture,
+                $"<figure><img alt=\"{Escape(plot.Model.Title)}\" src=\"{image}\"/></figure>\n");
         }
-        Table(html, RunFigures.Together(runs));
+        Table(html, figures);
         return html.Append("</body></html>\n").ToString();
     }
 

@@ -8,37 +8,45 @@ internal static class ResultTable
 {
     public static void Print(IAnsiConsole console, IReadOnlyList<Figure> figures)
     {
-        string[] systems = [.. figures.Select(f => f.System).Distinct().OrderBy(SystemNames.Rank)];
-        bool ratio = systems.Contains(SystemNames.Bfs) && systems.Contains(SystemNames.NoRep);
-        Table table = new Table().RoundedBorder().AddColumn("benchmark").AddColumn("unit");
-        foreach (string system in systems)
+        string[][] rows = [.. Rows(figures)];
+        Table table = new Table().RoundedBorder().AddColumns(rows[0][..2])
+            .AddColumns([.. rows[0][2..].Select(title => new TableColumn(Markup.Escape(title)).RightAligned())]);
+        foreach (string[] row in rows[1..])
         {
-            table.AddColumn(new TableColumn(system).RightAligned());
-        }
-        if (ratio)
-        {
-            table.AddColumn(new TableColumn("BFS / NO-REP").RightAligned());
-        }
-        foreach (IGrouping<string, Figure> row in figures.GroupBy(f => f.Benchmark))
-        {
-            List<string> cells = [row.Key, row.First().Unit];
-            cells.AddRange(systems.Select(s => row.FirstOrDefault(f => f.System == s) is { } f ? Text(f.Value) : ""));
-            if (ratio)
-            {
-                cells.Add(row.FirstOrDefault(f => f.System == SystemNames.Bfs)?.OverNoRep?.ToString("0.00",
-                    CultureInfo.InvariantCulture) ?? "");
-            }
-            table.AddRow([.. cells.Select(Markup.Escape)]);
+            table.AddRow([.. row.Select(Markup.Escape)]);
         }
         console.Write(table);
     }
 
-    /// <summary>Formats a value with its significant digits.</summary>
-    public static string Text(double value)
+    public static string ToMarkdown(IReadOnlyList<Figure> figures)
     {
-        double size = Math.Abs(value);
-        string format = size >= 1000 ? "#,0" : size >= 10 ? "0.0" : size >= 1 || size == 0 ? "0.00"
-            : "0." + new string('0', 1 - (int)Math.Floor(Math.Log10(size)));
-        return value.ToString(format, CultureInfo.InvariantCulture);
+        List<string[]> rows = [.. Rows(figures)];
+        rows.Insert(1, [.. rows[0].Select((_, column) => column < 2 ? "---" : "---:")]);
+        return string.Concat(rows.Select(row => $"| {string.Join(" | ", row)} |\n"));
+    }
+
+    /// <summary>Formats a value with its significant digits.</summary>
+    public static string Text(double value) => value.ToString(Math.Abs(value) switch
+    {
+        >= 1000 => "#,0",
+        >= 10 => "0.0",
+        >= 1 or 0 => "0.00",
+        var size => "0." + new string('0', 1 - (int)Math.Floor(Math.Log10(size))),
+    }, CultureInfo.InvariantCulture);
+
+    /// <summary>The first row has the titles.</summary>
+    private static IEnumerable<string[]> Rows(IReadOnlyList<Figure> figures)
+    {
+        string[] systems = [.. figures.Select(f => f.System).Distinct().OrderBy(SystemNames.Rank)];
+        string[] ratio = systems.Contains(SystemNames.Bfs) && systems.Contains(SystemNames.NoRep)
+            ? ["BFS / NO-REP"] : [];
+        yield return ["benchmark", "unit", .. systems, .. ratio];
+        foreach (IGrouping<string, Figure> row in figures.GroupBy(f => f.Benchmark))
+        {
+            Figure? Of(string system) => row.FirstOrDefault(f => f.System == system);
+            string overNoRep = Of(SystemNames.Bfs)?.OverNoRep?.ToString("0.00", CultureInfo.InvariantCulture) ?? "";
+            yield return [row.Key, row.First().Unit, .. systems.Select(s => Of(s) is { } f ? Text(f.Value) : ""),
+                .. ratio.Select(_ => overNoRep)];
+        }
     }
 }

@@ -77,8 +77,6 @@ internal sealed class Results
                 noRep == 0 ? null : median / noRep);
         })];
 
-    public RunFigures ToRun(string name) => new(name, Figures());
-
     /// <summary>The figures as a JSON array.</summary>
     public string ToJson() => JsonSerializer.Serialize(Figures(), Json) + "\n";
 
@@ -93,10 +91,7 @@ internal sealed class Results
                 && figures.All(f => f is { Benchmark: not null, System: not null, Unit: not null })
                 ? figures
                 : throw new BenchException($"{path} has no figures: it must be what --json FILE wrote")
-                {
-                    ExitCode =
-                    2
-                };
+                { ExitCode = 2 };
         }
         catch (JsonException e)
         {

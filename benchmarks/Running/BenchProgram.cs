@@ -11,15 +11,14 @@ internal static class BenchProgram
     /// <summary>What people type; help would show the name of the assembly.</summary>
     private const string CommandName = "bfs bench";
 
-    private const string Serve = "serve";
-    private const string AttackPart = "attack";
-
+    /// <param name="protocolParts">Those of the benchmark "protocols", which is a project of its own.</param>
+    /// <param name="servers">The hidden commands that they start.</param>
     /// <returns>The exit code: 0, 1 for a failure, or 2 for wrong usage.</returns>
-    public static int Run(string[] args)
+    public static int Run(string[] args, Action<BenchmarkSettings, Results>[] protocolParts, params Command[] servers)
     {
         var root = new RootCommand(
             "Benchmarks of BFS, after chapter 8 of the thesis: figures are medians, and ratios are within one run.");
-        foreach (Benchmark benchmark in BenchmarkCatalog.All)
+        foreach (Benchmark benchmark in BenchmarkCatalog.All(protocolParts))
         {
             root.Subcommands.Add(BenchmarkCommand.Create(benchmark));
         }
@@ -27,16 +26,12 @@ internal static class BenchProgram
         root.Subcommands.Add(ServeCommand());
         root.Subcommands.Add(AttackCommand());
         root.Subcommands.Add(WriteFloor.NodeCommand());
-        root.Subcommands.Add(Protocols.ProtocolCluster.ServeCommand());
+        Array.ForEach(servers, root.Subcommands.Add);
         // A word that begins with @ is a name, not a file of arguments.
         ParseResult parsed = root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Errors.Count > 0)
         {
-            Console.Error.WriteLine($"{CommandName}: "
-                + (parsed.UnmatchedTokens.Count > 0 ? $"unknown "
-                + $"{(parsed.UnmatchedTokens[0].StartsWith('-') ? "option" : "command or argument")} "
-                + $"'{parsed.UnmatchedTokens[0]}'"
-                    : parsed.Errors[0].Message));
+            Console.Error.WriteLine($"{CommandName}: {Mistake(parsed)}");
             string command = parsed.CommandResult.Command == root ? "" : " " + parsed.CommandResult.Command.Name;
             Console.Error.WriteLine($"Try '{CommandName}{command} --help'.");
             return 2;
@@ -51,8 +46,7 @@ internal static class BenchProgram
         try
         {
             // Servers have nothing to clean up, and exit immediately on a signal.
-            return parsed.CommandResult.Command.Name is Serve or AttackPart or Protocols.ProtocolCluster.ServeName
-                or WriteFloor.CommandName ? parsed.Invoke(how) : CleanUp.Around(() => parsed.Invoke(how));
+            return parsed.CommandResult.Command.Hidden ? parsed.Invoke(how) : CleanUp.Around(() => parsed.Invoke(how));
         }
         catch (BenchException e)
         {
@@ -68,9 +62,16 @@ internal static class BenchProgram
         finally
         {
             Console.Out.Write(output.ToString()
-                .Replace(typeof(BenchProgram).Assembly.GetName().Name!, CommandName, StringComparison.Ordinal));
+                .Replace(RootCommand.ExecutableName, CommandName, StringComparison.Ordinal));
         }
     }
+
+    private static string Mistake(ParseResult parsed) => parsed.UnmatchedTokens switch
+    {
+        [['-', ..] option, ..] => $"unknown option '{option}'",
+        [var word, ..] => $"unknown command or argument '{word}'",
+        _ => parsed.Errors[0].Message,
+    };
 
     private static Command ServeCommand()
     {
@@ -79,7 +80,7 @@ internal static class BenchProgram
         Option<string> service = new("--service") { DefaultValueFactory = _ => "null" };
         Option<bool> probe = new("--probe");
         Option<string?> lie = new("--lie");
-        var serve = new Command(Serve, "One server process of a benchmark.") { cluster, id, service, probe, lie };
+        var serve = new Command("serve", "One server process of a benchmark.") { cluster, id, service, probe, lie };
         serve.Hidden = true;
         serve.SetAction(parsed => BenchCluster.Serve(parsed.GetValue(cluster)!, parsed.GetValue(id),
             parsed.GetValue(service)!, parsed.GetValue(probe), parsed.GetValue(lie)));
@@ -91,7 +92,7 @@ internal static class BenchProgram
         Option<string> cluster = new("--cluster") { Required = true };
         Option<int> client = new("--client") { Required = true };
         Option<string> name = new("--name") { Required = true };
-        var attack = new Command(AttackPart, "A faulty client of a benchmark's cluster.") { cluster, client, name };
+        var attack = new Command("attack", "A faulty client of a benchmark's cluster.") { cluster, client, name };
         attack.Hidden = true;
         attack.SetAction(parsed =>
             LyingClient.Run(parsed.GetValue(cluster)!, parsed.GetValue(client), parsed.GetValue(name)!));

@@ -1,5 +1,3 @@
-using BfsBench.Protocols;
-
 namespace BfsBench;
 
 /// <summary>All benchmarks, and the sizes of those that work on file systems.</summary>
@@ -20,7 +18,7 @@ internal static class BenchmarkCatalog
     private const double DriverPart = 0.2;
     private const double QuickDriverPart = 0.1;
 
-    public static IReadOnlyList<Benchmark> All { get; } =
+    public static IReadOnlyList<Benchmark> All(Action<BenchmarkSettings, Results>[] protocolParts) =>
     [
         new("micro", "Latency, throughput and CPU time of the null service, BFS against NO-REP (§8.3)",
             BenchmarkOptions.Clients, [MicroBenchmark.Run]),
@@ -88,7 +86,7 @@ internal static class BenchmarkCatalog
         new("snapshots", "What taking, reading, deleting and restoring snapshots costs; takes about five minutes",
             BenchmarkOptions.None, SnapshotBenchmark.Parts),
         new("protocols", "What fault tolerance costs: BFT beside a replicated register, Paxos, CASD and Zyzzyva",
-            BenchmarkOptions.None, [ProtocolBenchmark.Count, ProtocolBenchmark.Time]) { Print = ProtocolReport.Print },
+            BenchmarkOptions.None, protocolParts) { Print = ProtocolReport.Print },
         new("crashes", "Three crash-only replicas against four Byzantine ones, with and without flushes",
             BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.Earlier,
             [CrashOnlyBenchmark.Comparison.NullOperation, CrashOnlyBenchmark.Comparison.Files])

@@ -102,26 +102,21 @@ internal static class BenchmarkCommand
         {
             var settings = new BenchmarkSettings
             {
-                Size = SizeOf(IsGiven(quick), IsGiven(thesis)),
+                Size = SizeOf(parsed.GetValue(quick), parsed.GetValue(thesis)),
                 Runs = AtLeastOne("--runs", parsed.GetValue(runs)),
-                Systems = command.Options.Contains(systems)
-                    ? Known(systems.Name, parsed.GetValue(systems), benchmark.Systems) : null,
-                Parts = command.Options.Contains(parts)
-                    ? Known(parts.Name, parsed.GetValue(parts), benchmark.PartNames) : null,
-                Megabytes = command.Options.Contains(megabytes) ? PossibleMegabytes(parsed.GetValue(megabytes)) : null,
-                Attacks = command.Options.Contains(attacks) ? Known(attacks.Name, parsed.GetValue(attacks),
-                    Attack.All.Select(a => a.Name)) : null,
-                Clients = command.Options.Contains(clients) ? ClientCounts(parsed.GetValue(clients)) : null,
-                Copies = command.Options.Contains(copies) ? AtLeastOne("--copies", parsed.GetValue(copies)) : null,
-                Scale = command.Options.Contains(scale) ? PossibleScale(parsed.GetValue(scale)) : null,
-                RoundTripMillis = command.Options.Contains(roundTrip) ? PossibleMillis(parsed.GetValue(roundTrip))
-                    : null,
-                EarlierRoot = command.Options.Contains(earlier) ? parsed.GetValue(earlier)?.FullName : null,
+                // An option that the command lacks has no value.
+                Systems = Known(systems.Name, parsed.GetValue(systems), benchmark.Systems),
+                Parts = Known(parts.Name, parsed.GetValue(parts), benchmark.PartNames),
+                Megabytes = PossibleMegabytes(parsed.GetValue(megabytes)),
+                Attacks = Known(attacks.Name, parsed.GetValue(attacks), Attack.All.Select(a => a.Name)),
+                Clients = ClientCounts(parsed.GetValue(clients)),
+                Copies = AtLeastOne("--copies", parsed.GetValue(copies)),
+                Scale = PossibleScale(parsed.GetValue(scale)),
+                RoundTripMillis = PossibleMillis(parsed.GetValue(roundTrip)),
+                EarlierRoot = parsed.GetValue(earlier)?.FullName,
             };
             return BenchmarkRun.Run(benchmark, settings, parsed.GetValue(json)?.FullName,
                 parsed.GetValue(report)?.FullName);
-
-            bool IsGiven(Option<bool> option) => command.Options.Contains(option) && parsed.GetValue(option);
         });
         return command;
 

@@ -34,7 +34,6 @@ internal static class BenchmarkRun
             results.Keep();
         }
         benchmark.Print(Output.Console, results.Figures());
-        new GoalTable([results.ToRun(benchmark.Name)]).Print(Output.Console);
         foreach (string note in results.Notes)
         {
             Output.Say(note);
@@ -53,7 +52,7 @@ internal static class BenchmarkRun
         }
         if (report is not null)
         {
-            File.WriteAllText(report, HtmlReport.Render([results.ToRun(benchmark.Name)], results.Notes,
+            File.WriteAllText(report, HtmlReport.Render(results.Figures(), results.Notes,
                 $"BFS benchmarks: {benchmark.Name}{(settings.Quick ? ", quick" : "")}", Machine()));
         }
     }

@@ -66,11 +66,15 @@ internal sealed class ProcessMeter(IEnumerable<int> processes)
         {
             string[] words = File.ReadAllText($"/proc/{id}/cmdline").Split('\0');
             string program = Path.GetFileName(words[0]);
-            yield return (program is "glusterfsd" or "ceph-osd" ? $"{Replica}{peers++}"
-                : Array.IndexOf(words, "--id") is > 0 and var at ? Replica + words[at + 1]
-                : words.Contains("relay") || program is "ceph-fuse" or "passthrough"
-                    || (program == "glusterfs" && words.Any(w => w.EndsWith("/drive", StringComparison.Ordinal)))
-                    ? Mount : "others", id, Usage.Of(id));
+            string role = program switch
+            {
+                "glusterfsd" or "ceph-osd" => $"{Replica}{peers++}",
+                _ when Array.IndexOf(words, "--id") is > 0 and var at => Replica + words[at + 1],
+                "ceph-fuse" or "passthrough" => Mount,
+                "glusterfs" when words.Any(w => w.EndsWith("/drive", StringComparison.Ordinal)) => Mount,
+                _ => words.Contains("relay") ? Mount : "others",
+            };
+            yield return (role, id, Usage.Of(id));
         }
     }
 }

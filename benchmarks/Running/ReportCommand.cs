@@ -2,9 +2,7 @@ using System.CommandLine;
 
 namespace BfsBench;
 
-/// <summary>
-/// ./bfs bench report: compares earlier runs with the goals, and writes their plots and an HTML page.
-/// </summary>
+/// <summary>./bfs bench report: prints the figures of earlier runs, and writes their plots and a page.</summary>
 internal static class ReportCommand
 {
     public static Command Create()
@@ -17,20 +15,18 @@ internal static class ReportCommand
         };
         Option<FileInfo?> report = new("--report")
         {
-            Description = "Write plots and figures to this file, as one HTML "
-            + "page",
+            Description = "Write plots and figures to this file, as one HTML page",
             HelpName = "FILE"
         };
         Option<DirectoryInfo?> plots =
             new("--plots") { Description = "Write each plot to this directory, as an SVG file", HelpName = "DIR" };
         Option<FileInfo?> markdown = new("--markdown")
         {
-            Description = "Write the table of goals to this "
-            + "file, as Markdown",
+            Description = "Write the tables of figures to this file, as Markdown",
             HelpName = "FILE"
         };
         var command = new Command("report",
-            "Compare the figures of earlier runs with the goals, and plot them.") { files, report, plots, markdown };
+            "Print the figures of earlier runs, and plot them.") { files, report, plots, markdown };
         command.SetAction(parsed =>
             Run([.. parsed.GetValue(files)!.Select(f => f.FullName)], parsed.GetValue(report)?.FullName,
             parsed.GetValue(plots)?.FullName, parsed.GetValue(markdown)?.FullName));
@@ -41,24 +37,24 @@ internal static class ReportCommand
     {
         RunFigures[] runs =
             [.. files.Select(f => new RunFigures(Path.GetFileNameWithoutExtension(f), Results.Read(f)))];
-        var table = new GoalTable(runs);
-        table.Print(Output.Console);
-        if (table.Rows.Count == 0)
+        Figure[] figures = RunFigures.Together(runs);
+        foreach (RunFigures run in runs)
         {
-            Output.Say("these runs measured none of the goals");
+            Output.Say(run.Name);
+            ResultTable.Print(Output.Console, run.Figures);
         }
         if (markdown is not null)
         {
-            Write(markdown, table.ToMarkdown());
+            Write(markdown, string.Join('\n', runs.Select(r => $"## {r.Name}\n\n{ResultTable.ToMarkdown(r.Figures)}")));
         }
         if (report is not null)
         {
-            Write(report, HtmlReport.Render(runs, [], "BFS benchmarks",
+            Write(report, HtmlReport.Render(figures, [], "BFS benchmarks",
                 $"Figures of {string.Join(", ", runs.Select(r => r.Name))}."));
         }
         if (plots is not null)
         {
-            foreach (Plot plot in PlotCatalog.For(runs))
+            foreach (Plot plot in PlotCatalog.For(figures))
             {
                 Write(Path.Combine(plots, plot.FileName), plot.ToSvg());
             }

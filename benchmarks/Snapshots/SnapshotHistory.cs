@@ -175,8 +175,8 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
         {
             ChildProgram.Run("sh", "-ec", "rm -r \"$0\"; sync \"$1\"", path, _root);
             drive.Remount();
-            return Seconds(() => _ = byCommand ? drive.Bfs("snapshot", "restore", NameOf(0), path)
-                : ChildProgram.Run("sh", "-ec", "cp -a \"$0\" \"$1\"; sync \"$1\"", source, path));
+            return byCommand ? Seconds(() => drive.Bfs("snapshot", "restore", NameOf(0), path))
+                : Seconds(() => ChildProgram.Run("sh", "-ec", "cp -a \"$0\" \"$1\"; sync \"$1\"", source, path));
         });
         results.AddFigure($"restore-{tree}", unit, amount / seconds[true]);
         results.AddFigure($"restore-{tree}-by-cp", unit, amount / seconds[false]);

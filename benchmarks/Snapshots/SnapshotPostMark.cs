@@ -72,8 +72,12 @@ internal static class SnapshotPostMark
         try
         {
             seconds = PostMarkProgram.Time(directory, size, onTransactions: () =>
-                taking = take is null ? taking : Task.Factory.StartNew(Take, TaskCreationOptions.LongRunning))
-                .Transactions;
+            {
+                if (take is not null)
+                {
+                    taking = Task.Factory.StartNew(Take, TaskCreationOptions.LongRunning);
+                }
+            }).Transactions;
         }
         finally
         {

@@ -29,7 +29,10 @@ internal sealed class LocalVolume : FileCaller, IDisposable
 
     protected override int Execute(ReadOnlySpan<byte> operation, Span<byte> result, bool readOnly)
     {
-        _number += readOnly ? 0 : 1;
+        if (!readOnly)
+        {
+            _number++;
+        }
         _pages.ReadOnlyGuard = readOnly;
         int written = _service.Execute(new ExecutionContext(new ClientId(Limits.FirstClientId), _number, readOnly),
             operation, result);

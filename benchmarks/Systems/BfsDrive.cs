@@ -39,10 +39,8 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     public string? WhyNot() => WhyNot(program ?? Project.BfsProgram);
 
     /// <summary>Why a bfs command cannot mount here; null if it can.</summary>
-    public static string? WhyNot(string program) => !File.Exists("/dev/fuse") ? "there is no /dev/fuse"
-        : !Posix.IsRoot && ChildProgram.Find("fusermount3") is null ? "fusermount3 is missing (package fuse3)"
-        : !File.Exists(program) ? $"{program} is not built; ./bfs in that project builds it"
-        : null;
+    public static string? WhyNot(string program) => Needs.Fuse()
+        ?? Needs.That(File.Exists(program), $"{program} is not built; ./bfs in that project builds it");
 
     public string Start()
     {

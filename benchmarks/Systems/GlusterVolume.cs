@@ -21,17 +21,15 @@ internal sealed class GlusterVolume(WireQuality quality = default) : IFileSystem
 
     private string Host => _network is null ? Dns.GetHostName() : HostNetwork.AddressOf(0);
 
-    public string? WhyNot() =>
-        ChildProgram.Find("glusterd") is null || ChildProgram.Find("gluster") is null
-            || ChildProgram.Find("glusterfs") is null
-            ? "it is not installed (packages glusterfs-server, glusterfs-client)"
-        : !Posix.IsRoot ? "its daemons need root"
-        : quality != default ? HostNetwork.WhyNot()
-        : ManagementPortIsTaken()
-        ? $"TCP port {ManagementPort} is in use: another glusterd runs here, and is left alone"
-        : !HostIsLoopback() ? $"this machine's name, {Dns.GetHostName()}, does not stand for 127.0.0.1 (see "
-            + $"/etc/hosts), and it must not listen on a network"
-        : null;
+    public string? WhyNot() => Needs.Programs("glusterfs-server, glusterfs-client", "glusterd", "gluster", "glusterfs")
+        ?? Needs.That(Posix.IsRoot, "its daemons need root")
+        ?? (quality == default ? WhyNotOnLoopback() : HostNetwork.WhyNot());
+
+    private static string? WhyNotOnLoopback() =>
+        Needs.That(!ManagementPortIsTaken(),
+            $"TCP port {ManagementPort} is in use: another glusterd runs here, and is left alone")
+        ?? Needs.That(HostIsLoopback(), $"this machine's name, {Dns.GetHostName()}, does not stand for 127.0.0.1 "
+            + "(see /etc/hosts), and it must not listen on a network");
 
     public string Start()
     {

@@ -17,13 +17,8 @@ internal sealed class PassThroughDrive : IFileSystemUnderTest
 
     public string Name => SystemNames.PassThrough;
 
-    public string? WhyNot() =>
-        !File.Exists(Source) ? $"{Source} is not there (package libfuse3-dev)"
-        : ChildProgram.Find("gcc") is null || ChildProgram.Find("pkg-config") is null
-        ? "it is compiled, and gcc or pkg-config is missing (packages gcc, pkg-config)"
-        : !File.Exists("/dev/fuse") ? "there is no /dev/fuse"
-        : !Posix.IsRoot && ChildProgram.Find("fusermount3") is null ? "fusermount3 is missing (package fuse3)"
-        : null;
+    public string? WhyNot() => Needs.That(File.Exists(Source), $"{Source} is not there (package libfuse3-dev)")
+        ?? Needs.Programs("gcc, pkg-config", "gcc", "pkg-config") ?? Needs.Fuse();
 
     public string Start()
     {

@@ -78,10 +78,17 @@ internal sealed class ViewChangeProbe(Replica replica, UdpTransport transport) :
 
     private void NoteSize(ReadOnlySpan<byte> message)
     {
-        if (MessageHeader.TryReadTag(message, out MessageTag tag))
+        if (!MessageHeader.TryReadTag(message, out MessageTag tag))
         {
-            _viewChangeBytes = tag == MessageTag.ViewChange ? message.Length : _viewChangeBytes;
-            _newViewBytes = tag == MessageTag.NewView ? message.Length : _newViewBytes;
+            return;
+        }
+        if (tag == MessageTag.ViewChange)
+        {
+            _viewChangeBytes = message.Length;
+        }
+        else if (tag == MessageTag.NewView)
+        {
+            _newViewBytes = message.Length;
         }
     }
 

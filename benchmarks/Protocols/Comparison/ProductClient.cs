@@ -25,7 +25,8 @@ internal sealed class ProductClient : IClient, IClientHandler
     public void Invoke(byte[] operation, bool readOnly, Action<byte[]> done)
     {
         _done = done;
-        BfsAssert.That(_client.TryInvoke(operation, readOnly, tag: 0));
+        bool invoked = _client.TryInvoke(operation, readOnly, tag: 0);
+        BfsAssert.That(invoked);
     }
 
     public void Completed(long tag, ReadOnlySpan<byte> result) => _done!(result.ToArray());

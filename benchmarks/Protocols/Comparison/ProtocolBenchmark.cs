@@ -14,11 +14,11 @@ internal static class ProtocolBenchmark
             foreach (Protocol protocol in Protocol.All)
             {
                 (int delays, int messages) = ProtocolCounts.PerOperation(protocol);
-                ProtocolFigure.Machines.Add(results, protocol, protocol.Replicas);
-                ProtocolFigure.Crashes.Add(results, protocol, ProtocolCounts.CrashesSurvived(protocol));
-                ProtocolFigure.Liars.Add(results, protocol, protocol.Liars);
-                ProtocolFigure.Delays.Add(results, protocol, delays);
-                ProtocolFigure.Messages.Add(results, protocol, messages);
+                ProtocolFigure.Machines.Add(results, protocol.Name, protocol.Replicas);
+                ProtocolFigure.Crashes.Add(results, protocol.Name, ProtocolCounts.CrashesSurvived(protocol));
+                ProtocolFigure.Liars.Add(results, protocol.Name, protocol.Liars);
+                ProtocolFigure.Delays.Add(results, protocol.Name, delays);
+                ProtocolFigure.Messages.Add(results, protocol.Name, messages);
                 onDone(protocol.Name);
             }
         });
@@ -58,8 +58,8 @@ internal static class ProtocolBenchmark
                 {
                     foreach ((Protocol protocol, ProtocolLoad one, ProtocolLoad many) in turns)
                     {
-                        ProtocolFigure.Latency.Add(results, protocol, Measure(one, measured).MedianMicros);
-                        ProtocolFigure.Throughput.Add(results, protocol, Measure(many, measured).PerSecond);
+                        ProtocolFigure.Latency.Add(results, protocol.Name, Measure(one, measured).MedianMicros);
+                        ProtocolFigure.Throughput.Add(results, protocol.Name, Measure(many, measured).PerSecond);
                         onDone(protocol.Name);
                     }
                 }

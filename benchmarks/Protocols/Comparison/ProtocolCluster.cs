@@ -7,7 +7,7 @@ namespace BfsBench.Protocols;
 /// <summary>A protocol's replicas on loopback, one process each.</summary>
 internal sealed class ProtocolCluster : IDisposable
 {
-    public const string ServeName = "serve-protocol";
+    private const string ServeName = "serve-protocol";
 
     private readonly List<Process> _replicas = [];
     private readonly IDisposable _owned;
@@ -27,7 +27,8 @@ internal sealed class ProtocolCluster : IDisposable
             UdpNode.Found(protocol, Directory, clients);
             for (int id = 0; id < protocol.Replicas; id++)
             {
-                _replicas.Add(BenchCluster.Launch(ServeName, protocol.Name, Directory.Path, $"{id}"));
+                _replicas.Add(BenchCluster.Launch(typeof(ProtocolCluster).Assembly,
+                    [ServeName, protocol.Name, Directory.Path, $"{id}"]));
             }
             if (_replicas.Exists(replica => replica.StandardOutput.ReadLine() is null))
             {

@@ -49,7 +49,10 @@ internal sealed record QuorumSystem(int Replicas, Func<ulong, bool> IsReadQuorum
         for (int i = 0; i < Replicas; i++)
         {
             ulong smaller = set & ~(1UL << (int)((first + i) % Replicas));
-            set = isQuorum(smaller) ? smaller : set;
+            if (isQuorum(smaller))
+            {
+                set = smaller;
+            }
         }
         return set;
     }

@@ -32,7 +32,10 @@ internal sealed class RegisterClient(NodeContext context, QuorumSystem quorums, 
         switch (_phase, message)
         {
             case (Query query, Queried answer) when answer.Operation == query.Operation:
-                _newest = answer.Copy.Timestamp.IsAfter(_newest.Timestamp) ? answer.Copy : _newest;
+                if (answer.Copy.Timestamp.IsAfter(_newest.Timestamp))
+                {
+                    _newest = answer.Copy;
+                }
                 _answered |= 1UL << replica;
                 if (quorums.IsReadQuorum(_answered))
                 {

@@ -35,7 +35,10 @@ internal sealed class RegisterReplica(NodeContext context) : Node(context, Messa
                 Send(from, new Queried(query.Operation, _copy));
                 break;
             case Store store:
-                _copy = store.Copy.Timestamp.IsAfter(_copy.Timestamp) ? store.Copy : _copy;
+                if (store.Copy.Timestamp.IsAfter(_copy.Timestamp))
+                {
+                    _copy = store.Copy;
+                }
                 Send(from, new Stored(store.Operation));
                 break;
         }

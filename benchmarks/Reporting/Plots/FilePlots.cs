@@ -12,14 +12,14 @@ internal static class FilePlots
             string andrew = name[..^"-total".Length];
             yield return Andrew(figures, andrew);
             yield return Groups(figures, $"{andrew}: time of each phase", "phase", "seconds (logarithmic)",
-                [.. AndrewBenchmark.Phases.Select(p => ($"{andrew}-{p}", p))], true,
+                [.. AndrewBenchmark.Phases.Select(p => ($"{andrew}-{p}", p))],
                 $"{andrew}, phase by phase: the systems differ most where the program waits for each operation, least "
                     + $"where it compiles.");
         }
         if (Has(figures, "postmark-transactions"))
         {
             yield return Groups(figures, "PostMark: throughput", "", "transactions per second (logarithmic)",
-                [("postmark-transactions", "transactions")], true,
+                [("postmark-transactions", "transactions")],
                 "PostMark: more is better; " + Comparison(figures, "postmark-transactions", "transactions per second")
                     + ".");
         }
@@ -28,14 +28,14 @@ internal static class FilePlots
             yield return Groups(figures, "PostMark's operations: median time", "operation",
                 "microseconds (logarithmic)",
                 [("postmark-create", "create"), ("postmark-delete", "delete"), ("postmark-read", "read"),
-                    ("postmark-append", "append")], true,
+                    ("postmark-append", "append")],
                 "The time of one operation with its open and close: less is better; "
                     + Comparison(figures, "postmark-create", "time to create a file") + ".");
         }
         if (Has(figures, "sequential-write"))
         {
             yield return Groups(figures, "One large file, and dbench with four clients", "", "MB/s (logarithmic)",
-                [("sequential-write", "write"), ("sequential-read", "read"), ("dbench", "dbench")], true,
+                [("sequential-write", "write"), ("sequential-read", "read"), ("dbench", "dbench")],
                 "More is better; " + Comparison(figures, "sequential-write", "rate of writing") + ".");
         }
     }
@@ -63,19 +63,17 @@ internal static class FilePlots
         BarGroup[] groups = [.. systems.Select(system => new BarGroup(system,
             [.. AndrewBenchmark.Phases.Select(p =>
             (p, figures.First(f => f.Benchmark == $"{andrew}-{p}" && f.System == system).Value))]))];
-        return new Plot(BarPlot.DrawStacked($"{andrew}: elapsed time", "system", "seconds", groups),
-            $"{andrew}, five phases on top of each other: less is better; "
+        return Charts.StackedBars($"{andrew}: elapsed time", "system", "seconds", groups).WithCaption(
+            $"{andrew}, five phases in a row: less is better; "
             + $"{Comparison(figures, andrew + "-total", "time for all phases")}.");
     }
 
-    private static Plot Groups(IReadOnlyList<Figure> figures, string title, string xTitle, string yTitle,
-        (string Benchmark, string Label)[] benchmarks,
-        bool logarithmic, string caption)
+    private static Plot Groups(IReadOnlyList<Figure> figures, string title, string groupTitle, string valueTitle,
+        (string Benchmark, string Label)[] benchmarks, string caption)
     {
         BarGroup[] groups = [.. benchmarks.Where(b => Has(figures, b.Benchmark)).Select(b => new BarGroup(b.Label,
-            [.. figures.Where(f => f.Benchmark == b.Benchmark).OrderBy(f => SystemNames.Rank(f.System))
-            .Select(f => (f.System, f.Value))]))];
-        return new Plot(BarPlot.Draw(title, xTitle, yTitle, groups, logarithmic), caption);
+            [.. figures.Where(f => f.Benchmark == b.Benchmark).Select(f => (f.System, f.Value))]))];
+        return Charts.Bars(title, groupTitle, valueTitle, groups, logarithmic: true).WithCaption(caption);
     }
 
     private static bool Has(IReadOnlyList<Figure> figures, string benchmark) =>

@@ -6,31 +6,11 @@ namespace BfsBench;
 /// <summary>Plots of the null service (§8.3).</summary>
 internal static class MicroPlots
 {
-    public static IEnumerable<Plot> For(IReadOnlyList<Figure> figures)
-    {
-        foreach (string what in new[] { "argument", "result" })
-        {
-            if (Latency(figures, what) is { } plot)
-            {
-                yield return plot;
-            }
-        }
-        foreach (string operation in new[] { "0/0", "0/4", "4/0" })
-        {
-            if (Throughput(figures, operation) is { } plot)
-            {
-                yield return plot;
-            }
-        }
-        if (Optimizations(figures) is { } optimizations)
-        {
-            yield return optimizations;
-        }
-        if (Replicas(figures) is { } replicas)
-        {
-            yield return replicas;
-        }
-    }
+    public static Plot?[] For(IReadOnlyList<Figure> figures) =>
+    [
+        Latency(figures, "argument"), Latency(figures, "result"), Throughput(figures, "0/0"),
+        Throughput(figures, "0/4"), Throughput(figures, "4/0"), Optimizations(figures), Replicas(figures),
+    ];
 
     private static Plot? Latency(IReadOnlyList<Figure> figures, string what)
     {
@@ -45,8 +25,8 @@ internal static class MicroPlots
                 + $"{bfs.Points[0].Y / noRep.Points[0].Y:0.0} times NO-REP's time with the smallest {what} and "
                 + $"{bfs.Points[^1].Y / noRep.Points[^1].Y:0.0} times with the largest.")
             : $"One client: how long an operation takes, by the size of its {what}.";
-        return new Plot(LinePlot.Draw($"Latency by size of the {what}", $"size of the {what} (bytes)",
-            "latency (microseconds)", lines), caption);
+        return Charts.Lines($"Latency by size of the {what}", $"size of the {what} (bytes)",
+            "latency (microseconds)", lines).WithCaption(caption);
     }
 
     private static Plot? Throughput(IReadOnlyList<Figure> figures, string operation)
@@ -61,8 +41,8 @@ internal static class MicroPlots
                 + $"{ResultTable.Text(bfs.Points[0].Y)} read-write operations {operation} a second with "
                 + $"{bfs.Points[0].X:0} client(s) and {ResultTable.Text(bfs.Points.Max(p => p.Y))} at most.")
             : $"Operations {operation} a second by the number of clients.";
-        return new Plot(LinePlot.Draw($"Throughput, operation {operation} (KB of argument/result)", "clients",
-            "operations per second", lines), caption);
+        return Charts.Lines($"Throughput, operation {operation} (KB of argument/result)", "clients",
+            "operations per second", lines).WithCaption(caption);
     }
 
     private static Plot? Optimizations(IReadOnlyList<Figure> figures)
@@ -81,8 +61,7 @@ internal static class MicroPlots
                 string[] parts = with.Benchmark.Split("-with-");
                 string clients = parts[0].StartsWith("latency", StringComparison.Ordinal)
                     ? "1 client" : parts[0].Split('-')[^1] + " clients";
-                groups.Add(new BarGroup($"{groups.Count + 1}",
-                    [($"{groups.Count + 1}: {parts[1].Replace('-', ' ')}, {clients}", better)]));
+                groups.Add(new BarGroup($"{parts[1].Replace('-', ' ')}, {clients}", [("", better)]));
             }
         }
         if (groups.Count == 0)
@@ -90,11 +69,9 @@ internal static class MicroPlots
             return null;
         }
         BarGroup best = groups.MaxBy(g => g.Bars[0].Value)!;
-        return new Plot(BarPlot.DrawStacked("What each optimization brings (§8.3.3)",
-            "optimization, and with how many clients", "times faster with it than without", groups),
-            string.Create(CultureInfo.InvariantCulture,
-                $"Above 1 the optimization pays, below it costs on this machine; most comes "
-                + $"from {best.Bars[0].Name.Split(": ")[1]} ({best.Bars[0].Value:0.00} times)."));
+        return Charts.Bars("What each optimization brings (§8.3.3)", "", "times faster with it than without", groups)
+            .WithCaption("Above 1 the optimization pays, below it costs on this machine; most comes "
+                + $"from {best.Name} ({best.Bars[0].Value:0.00} times).");
     }
 
     private static Plot? Replicas(IReadOnlyList<Figure> figures)
@@ -106,10 +83,9 @@ internal static class MicroPlots
             .Select(g =>
                 new BarGroup(g.Key,
                 [.. g.Select(f => ("n = " + pattern.Match(f.Benchmark).Groups["n"].Value, f.Value))]))];
-        return groups.Length == 0 ? null : new Plot(
-            BarPlot.Draw("Latency by number of replicas (§8.3.4)", "operation", "latency (microseconds)", groups),
-            "All replicas share this machine's cores, so that more of them cost more here than on machines of their "
-                + "own.");
+        return groups.Length == 0 ? null : Charts
+            .Bars("Latency by number of replicas (§8.3.4)", "operation", "latency (microseconds)", groups)
+            .WithCaption("All replicas share this machine's cores, so more of them cost more than on separate ones.");
     }
 
     private static Series[] Lines(IReadOnlyList<Figure> figures, Regex pattern) =>

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace BfsBench;
 
 /// <summary>
@@ -7,27 +5,13 @@ namespace BfsBench;
 /// </summary>
 internal static class ModelPlots
 {
-    public static IEnumerable<Plot> For(IReadOnlyList<Figure> figures)
-    {
-        if (Compared(figures, "latency", "microseconds") is { } latency)
-        {
-            yield return latency;
-        }
-        if (Compared(figures, "throughput", "operations a second") is { } throughput)
-        {
-            yield return throughput;
-        }
-        if (Slowdown(figures) is { } slowdown)
-        {
-            yield return slowdown;
-        }
-        if (Networks(figures) is { } networks)
-        {
-            yield return networks;
-        }
-    }
+    private const string Operation = " An operation is named by its KB of argument/result; ro means read-only.";
 
-    private const string Operation = "operation: KB of argument/result, rw: read-write, ro: read-only";
+    public static Plot?[] For(IReadOnlyList<Figure> figures) =>
+    [
+        Compared(figures, "latency", "microseconds"), Compared(figures, "throughput", "operations a second"),
+        Slowdown(figures), Networks(figures),
+    ];
 
     private static Plot? Compared(IReadOnlyList<Figure> figures, string what, string unit)
     {
@@ -38,12 +22,9 @@ internal static class ModelPlots
             .Select(f => new BarGroup(f.Benchmark[prefix.Length..^3], [(ModelBenchmark.Measured, f.Value),
                 (ModelBenchmark.Predicted, figures.First(p => p.System == f.System
                 && p.Benchmark == other + f.Benchmark[prefix.Length..]).Value)]))];
-        return groups.Length == 0
-            ? null : new Plot(BarPlot.Draw($"The performance model (chapter 7): {what}", Operation, unit, groups),
-            string.Create(CultureInfo.InvariantCulture,
-                $"What digests, MACs and messages alone should come to, beside what was "
-                + $"measured with four replicas; the prediction is off by {groups.Min(Error):0} to "
-                + $"{groups.Max(Error):0} %."));
+        return groups.Length == 0 ? null : Charts.Bars($"The performance model (chapter 7): {what}", "", unit, groups)
+            .WithCaption("What digests, MACs and messages alone should come to, beside what was measured with four "
+                + $"replicas; the prediction is off by {groups.Min(Error):0} to {groups.Max(Error):0} %.{Operation}");
     }
 
     private static double Error(BarGroup group) => 100 * ((group.Bars[1].Value / group.Bars[0].Value) - 1);
@@ -54,12 +35,11 @@ internal static class ModelPlots
         Series[] lines = [.. figures.Where(f => f.Benchmark.StartsWith(prefix, StringComparison.Ordinal))
             .GroupBy(f => f.Benchmark[prefix.Length..f.Benchmark.LastIndexOf("-f", StringComparison.Ordinal)])
             .Select(g => new Series(g.Key, [.. g.Select((f, i) => ((double)(i + 1), f.Value))]))];
-        return lines.Length == 0 ? null : new Plot(LinePlot.Draw("Predicted latency with more replicas "
-            + "(§8.3.4)", "faults that are tolerated (f of 3f+1); " + Operation, "times the latency with f = 1", lines),
-            string.Create(CultureInfo.InvariantCulture,
-                $"On separate machines with a fast network, ten faults instead of one cost "
+        return lines.Length == 0 ? null : Charts.Lines("Predicted latency with more replicas (§8.3.4)",
+            "faults that are tolerated (f of 3f+1)", "times the latency with f = 1", lines)
+            .WithCaption("On separate machines with a fast network, ten faults instead of one cost "
                 + $"{lines.Min(l => l.Points[^1].Y):0.0} to {lines.Max(l => l.Points[^1].Y):0.0} times the latency, "
-                + $"the model predicts."));
+                + $"the model predicts.{Operation}");
     }
 
     private static Plot? Networks(IReadOnlyList<Figure> figures)
@@ -68,9 +48,9 @@ internal static class ModelPlots
             .Where(f => f.Benchmark.StartsWith($"model-{n}-", StringComparison.Ordinal))
             .Select(f => (f.Benchmark[$"model-{n}-".Length..], f.Value))]))
             .Where(g => g.Bars.Count > 0)];
-        return groups.Length == 0 ? null : new Plot(BarPlot.Draw("Predicted latency in other networks "
-            + "(§8.3.5)", "network; " + Operation, "times NO-REP", groups),
-            "Far apart, a read-write operation takes one round trip more than an unreplicated server, and a read-only "
-                + "one none.");
+        return groups.Length == 0 ? null : Charts
+            .Bars("Predicted latency in other networks (§8.3.5)", "network", "times NO-REP", groups)
+            .WithCaption("Far apart, a read-write operation takes one round trip more than an unreplicated server, and "
+                + $"a read-only one none.{Operation}");
     }
 }

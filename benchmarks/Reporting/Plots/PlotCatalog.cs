@@ -1,30 +1,25 @@
-using System.Text.RegularExpressions;
-using BfsBench.Protocols;
-
 namespace BfsBench;
 
-/// <summary>A picture with its title, which is also written on it.</summary>
-internal sealed record Drawing(string Title, Svg Svg);
-
-/// <summary>A plot, and one sentence that says what one sees, which is written below it.</summary>
-internal sealed record Plot(Drawing Drawing, string Caption)
-{
-    /// <summary>A name for a file of its own: the title without what is in brackets.</summary>
-    public string FileName { get; } = Regex.Replace(Regex.Replace(Drawing.Title, "\\([^)]*\\)", ""), "[^A-Za-z0-9]+",
-        "-").Trim('-').ToLowerInvariant() + ".svg";
-
-    public string ToSvg() => Drawing.Svg.Close(Caption);
-}
-
-/// <summary>The plots that can be drawn of some figures, in the manner of the thesis' chapter 8.</summary>
+/// <summary>The plots that can be drawn of some figures, in the manner of the thesis's chapter 8.</summary>
 internal static class PlotCatalog
 {
-    /// <param name="runs">What is asked is compared with each; the other plots show their figures together.</param>
-    public static IReadOnlyList<Plot> For(IReadOnlyList<RunFigures> runs)
+    public static IReadOnlyList<Plot> For(IReadOnlyList<Figure> figures) =>
+    [
+        .. MicroPlots.For(figures).Concat(ModelPlots.For(figures)).Concat(FilePlots.For(figures))
+            .Concat(StatePlots.For(figures)).Append(Attacks(figures)).Concat(ProtocolReport.Plots(figures))
+            .OfType<Plot>(),
+    ];
+
+    private static Plot? Attacks(IReadOnlyList<Figure> figures)
     {
-        Figure[] figures = RunFigures.Together(runs);
-        return [.. GoalPlot.For(new GoalTable(runs)) is { } goals
-            ? new[] { goals } : [], .. MicroPlots.For(figures), .. ModelPlots.For(figures), .. FilePlots.For(figures),
-            .. StatePlots.For(figures), .. AttackPlots.For(figures), .. ProtocolReport.Plots(figures)];
+        BarGroup[] groups = [.. Attack.All.Join(figures, attack => attack.Figure, figure => figure.Benchmark,
+            (attack, figure) => new BarGroup(attack.Name, [("", figure.Value)]))];
+        if (groups.MinBy(g => g.Bars[0].Value) is not { } worst)
+        {
+            return null;
+        }
+        return Charts.Bars("Honest clients under attack", "attack", "throughput over that without", groups)
+            .WithCaption($"Beside one faulty client or replica, honest clients get at least {worst.Bars[0].Value:0.00} "
+                + $"of their operations done ({worst.Name}).");
     }
 }

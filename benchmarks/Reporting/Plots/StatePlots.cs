@@ -5,32 +5,18 @@ namespace BfsBench;
 /// <summary>Plots of checkpoints, growth, state transfers and view changes (§8.4, §8.5).</summary>
 internal static class StatePlots
 {
-    public static IEnumerable<Plot> For(IReadOnlyList<Figure> figures)
-    {
-        if (Checkpoint(figures) is { } checkpoint)
-        {
-            yield return checkpoint;
-        }
-        foreach ((string what, string title) in new[] { ("state", "size of the state (MB)"),
-            ("directory", "names in the directory"), ("files", "files in the system"),
-            ("operation-files", "files in the system, whole operations"),
-            ("operation-state", "size of the state (MB), whole operations"),
-                ("clients", "clients that the cluster knows") })
-        {
-            if (Growth(figures, what, title) is { } plot)
-            {
-                yield return plot;
-            }
-        }
-        if (ViewChanges(figures) is { } viewChanges)
-        {
-            yield return viewChanges;
-        }
-        if (Transfers(figures) is { } transfers)
-        {
-            yield return transfers;
-        }
-    }
+    public static Plot?[] For(IReadOnlyList<Figure> figures) =>
+    [
+        Checkpoint(figures),
+        Growth(figures, "state", "size of the state (MB)"),
+        Growth(figures, "directory", "names in the directory"),
+        Growth(figures, "files", "files in the system"),
+        Growth(figures, "operation-files", "files in the system, whole operations"),
+        Growth(figures, "operation-state", "size of the state (MB), whole operations"),
+        Growth(figures, "clients", "clients that the cluster knows"),
+        ViewChanges(figures),
+        Transfers(figures),
+    ];
 
     private static Plot? Checkpoint(IReadOnlyList<Figure> figures)
     {
@@ -43,12 +29,9 @@ internal static class StatePlots
             return null;
         }
         Figure? page = figures.FirstOrDefault(f => f.Benchmark == "checkpoint-page-random");
-        return new Plot(LinePlot.Draw("Cost of a checkpoint (§8.4.1)", "pages modified since the last checkpoint",
-            "microseconds", lines),
-            "Copies and digests grow in proportion to the pages modified" + (page is null ? "."
-                : string.Create(CultureInfo.InvariantCulture,
-                    $": {page.Value:0.0} microseconds for each, where the thesis had "
-                    + $"{GoalCatalog.ThesisPageMicros} and we ask for {GoalCatalog.MaxPageMicros}.")));
+        string each = page is null ? "" : $": {page.Value:0.0} microseconds for each, where the thesis had 101";
+        return Charts.Lines("Cost of a checkpoint (§8.4.1)", "pages modified since the last checkpoint", "microseconds",
+            lines).WithCaption($"Copies and digests grow in proportion to the pages modified{each}.");
     }
 
     private static Plot? Growth(IReadOnlyList<Figure> figures, string what, string title)
@@ -64,13 +47,10 @@ internal static class StatePlots
             lines.Add(new Series("all of it in use", Relative(all)));
         }
         string when = lines.Count > 1 ? ", with as much in use as before" : "";
-        return new Plot(LinePlot.Draw($"Cost of an operation by {title}", title, "times the cost at the left", lines,
-            logarithmicX: true,
-            (GoalCatalog.MaxGrowth, FormattableString.Invariant($"aim: below {GoalCatalog.MaxGrowth}"))),
-            string.Create(CultureInfo.InvariantCulture,
-                $"From {Axis.Label(points[0].X)} to {Axis.Label(points[^1].X)} the cost of an "
+        return Charts.Lines($"Cost of an operation by {title}", title, "times the cost at the left", lines,
+            logarithmicX: true).WithCaption($"From {points[0].X:#,0} to {points[^1].X:#,0} the cost of an "
                 + $"operation at a server goes from {points[0].Y:0.0} to {points[^1].Y:0.0} microseconds{when}: "
-                + $"{points[^1].Y / points[0].Y:0.00} times."));
+                + $"{points[^1].Y / points[0].Y:0.00} times.");
     }
 
     private static (double, double)[] Relative(IReadOnlyList<(double X, double Y)> points) =>
@@ -84,11 +64,10 @@ internal static class StatePlots
         BarGroup[] groups = [.. loads.Select(load => new BarGroup(load,
             [("median", Value(figures, prefix + load)), ("mean", Value(figures, prefix + "mean-" + load)),
             ("ninth decile", Value(figures, prefix + "p90-" + load))]))];
-        return groups.Length == 0 ? null : new Plot(BarPlot.Draw("View changes (§8.5)", "load", "milliseconds", groups),
-            string.Create(CultureInfo.InvariantCulture,
-                $"From its VIEW-CHANGE until it is ready in the new view, a replica takes "
-            + $"{groups[0].Bars[0].Value:0.0} ms when idle and at most {groups.Max(g => g.Bars[0].Value):0.0} ms "
-            + $"under these loads (medians)."));
+        return groups.Length == 0 ? null : Charts.Bars("View changes (§8.5)", "load", "milliseconds", groups)
+            .WithCaption("From its VIEW-CHANGE until it is ready in the new view, a replica takes "
+                + $"{groups[0].Bars[0].Value:0.0} ms when idle and at most {groups.Max(g => g.Bars[0].Value):0.0} ms "
+                + "under these loads (medians).");
     }
 
     private static Plot? Transfers(IReadOnlyList<Figure> figures)
@@ -96,10 +75,9 @@ internal static class StatePlots
         const string prefix = "transfer-";
         BarGroup[] groups = [.. figures.Where(f => f.Benchmark.StartsWith(prefix, StringComparison.Ordinal))
             .Select(f => new BarGroup(f.Benchmark[prefix.Length..], [(f.System, f.Value)]))];
-        return groups.Length == 0 ? null : new Plot(BarPlot.Draw("State transfer (§8.4.2)", "load: part of the "
-            + "clients' operations that write", "MB/s", groups),
-            string.Create(CultureInfo.InvariantCulture, $"A replica that starts with nothing fetches the state at "
-                + $"{groups.Min(g => g.Bars[0].Value):0} to {groups.Max(g => g.Bars[0].Value):0} MB/s."));
+        return groups.Length == 0 ? null : Charts.Bars("State transfer (§8.4.2)", "share of writes", "MB/s", groups)
+            .WithCaption("A replica that starts with nothing fetches the state at "
+                + $"{groups.Min(g => g.Bars[0].Value):0} to {groups.Max(g => g.Bars[0].Value):0} MB/s.");
     }
 
     private static double Value(IReadOnlyList<Figure> figures, string benchmark) =>

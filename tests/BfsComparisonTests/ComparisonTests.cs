@@ -1,17 +1,15 @@
-using System.Xml.Linq;
 using BfsBench;
 using BfsBench.Protocols;
 using BfsBench.Protocols.Zyzzyva;
 using BfsCore.Hosting;
-using Spectre.Console;
 
 namespace BfsTests.Protocols;
 
-/// <summary>./bfs bench protocols: its counts, its report, and the protocols on real sockets.</summary>
+/// <summary>./bfs bench protocols: its counts, and the protocols on real sockets.</summary>
 public sealed class ComparisonTests
 {
     [Fact]
-    public void The_manual_shows_what_is_counted()
+    public void The_manual_shows_the_simulators_counts()
     {
         string page = File.ReadAllText(Path.Combine(Project.Root, "docs/reference/comparison.md"));
 
@@ -25,29 +23,13 @@ public sealed class ComparisonTests
     }
 
     [Fact]
-    public void Table_and_plots_have_a_row_for_each_protocol()
+    public void Replicas_in_processes_of_their_own_answer_a_client()
     {
-        var results = new Results();
-        foreach (ProtocolFigure column in ProtocolFigure.Counted.Concat(ProtocolFigure.Timed))
-        {
-            Array.ForEach([.. Protocol.All], protocol => column.Add(results, protocol, protocol.Replicas));
-        }
-        using var text = new StringWriter();
-        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings
-        {
-            Ansi = AnsiSupport.No,
-            Out = new AnsiConsoleOutput(text),
-        });
-        console.Profile.Width = 80;
+        Protocol protocol = Protocol.Named("Paxos");
+        using var cluster = new ProtocolCluster(protocol, clients: 1);
+        using var load = new ProtocolLoad(protocol, cluster.Directory, first: 0, clients: 1);
 
-        ProtocolReport.Print(console, results.Figures());
-        IReadOnlyList<Plot> plots = PlotCatalog.For([results.ToRun("protocols")]);
-
-        Assert.Equal(["protocol", .. Protocol.All.Select(protocol => protocol.Name)],
-            text.ToString().Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
-                .Select(line => line.Split(' ')[0]));
-        Assert.Equal([5 * Protocol.All.Count, 2 * Protocol.All.Count], plots.Select(plot =>
-            XDocument.Parse(plot.ToSvg()).Descendants().Count(element => element.Name.LocalName == "title")));
+        Assert.True(load.Run(TimeSpan.Zero).OperationsPerSecond > 0);
     }
 
     [Theory]

@@ -1,6 +1,6 @@
 using BfsCore;
 
-namespace BfsBench.Protocols;
+namespace BfsBench;
 
 /// <summary>One system of a <see cref="ClusterComparison"/>: a cluster that tolerates one fault.</summary>
 internal sealed record ClusterVariant(string Name, FaultModel Faults = FaultModel.Byzantine,

@@ -26,7 +26,7 @@ public sealed class NetworkTests
 
     [NetworkFact]
     [Trait("Category", "Long")]
-    public void Packets_get_lost_and_late_and_are_seen_by_others()
+    public void A_drive_on_lossy_links_works_and_sends_no_plaintext()
     {
         using var drive = new DriveOverHosts();
         var seen = new ConcurrentQueue<byte[]>();
@@ -71,7 +71,7 @@ public sealed class NetworkTests
             var watch = Stopwatch.StartNew();
             Posix.Write(written, [1]);
             Posix.Sync(written);
-            longest = watch.Elapsed > longest ? watch.Elapsed : longest;
+            longest = TimeSpan.FromTicks(Math.Max(longest.Ticks, watch.Elapsed.Ticks));
         }
         Posix.Close(written);
         return longest;

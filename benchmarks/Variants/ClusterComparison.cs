@@ -1,7 +1,7 @@
 using System.Globalization;
 using Spectre.Console;
 
-namespace BfsBench.Protocols;
+namespace BfsBench;
 
 /// <summary>
 /// Measures null operations and file workloads on several kinds of cluster. The clusters run at the same time and take

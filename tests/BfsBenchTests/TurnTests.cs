@@ -5,14 +5,14 @@ namespace BfsTests.Benchmarks;
 public sealed class TurnTests
 {
     [Fact]
-    public void Every_second_run_goes_the_other_way_and_BFS_runs_beside_what_a_part_of_it_costs() => Assert.Equal(
+    public void Runs_alternate_their_order_and_BFS_runs_beside_its_baselines() => Assert.Equal(
         ["0: BFS, NO-REP, local, pass-through", "0: GlusterFS", "1: GlusterFS", "1: pass-through, local, NO-REP, BFS",
             "2: BFS, NO-REP, local, pass-through", "2: GlusterFS"],
         FileBenchmark.Turns(["BFS", "NO-REP", "local", "pass-through", "GlusterFS"], name => name, 3)
             .Select(t => $"{t.Run}: {string.Join(", ", t.Systems)}"));
 
     [Fact]
-    public void BFS_is_measured_beside_what_it_is_compared_with_most()
+    public void The_catalog_begins_with_BFS_and_NO_REP()
     {
         string[] names = [.. SystemCatalog.All(quick: true).Select(s => s.Name)];
         Assert.Equal([SystemNames.Bfs, SystemNames.NoRep], names[..2]);
@@ -33,7 +33,10 @@ public sealed class TurnTests
         {
             Assert.Equal(["BFS", "NO-REP"], places.Select(p => p.System));
             Assert.Equal(2, running.Count);
-            _ = fails == "work" ? throw new IOException(fails) : 0;
+            if (fails == "work")
+            {
+                throw new IOException(fails);
+            }
         });
         Assert.Equal(fails, fails == "" ? Quietly(Work) : Assert.Throws<IOException>(Work).Message);
         Assert.Empty(running);
@@ -64,7 +67,10 @@ public sealed class TurnTests
         public void Dispose()
         {
             running.Remove(name);
-            _ = fails == "stop" ? throw new IOException(fails) : 0;
+            if (fails == "stop")
+            {
+                throw new IOException(fails);
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-namespace BfsBench.Protocols;
+namespace BfsBench;
 
 /// <summary>
 /// What it costs to sync each vote before it is sent, on this machine's disk and with <see cref="SlowFlushes"/>

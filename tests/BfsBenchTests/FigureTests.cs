@@ -9,8 +9,6 @@ namespace BfsTests.Benchmarks;
 /// </summary>
 public sealed partial class FigureTests
 {
-    private const string RatioColumn = "BFS / NO-REP";
-
     private static readonly string s_page =
         File.ReadAllText(Path.Combine(Project.Root, "docs/reference/performance.md"));
 
@@ -50,10 +48,23 @@ public sealed partial class FigureTests
             .Select(f => Path.GetRelativePath(Project.Root, f)).Order(StringComparer.Ordinal),
         FigureFile().Matches(s_page).Select(m => m.Groups[1].Value).Distinct().Order(StringComparer.Ordinal));
 
-    /// <param name="column">A system's name, optionally followed by a colon and a label, or the ratio.</param>
-    private static string[] Measured(IReadOnlyList<Figure> figures, string column) => column == RatioColumn
-        ? [.. figures.Where(f => f.System == SystemNames.Bfs)
-            .Select(f => f.OverNoRep?.ToString("0.00", CultureInfo.InvariantCulture) ?? "")]
+    [Fact]
+    public void The_plots_in_the_documentation_are_drawn_from_its_figures()
+    {
+        string docs = Path.Combine(Project.Root, "docs");
+        Dictionary<string, Plot> drawn = PlotCatalog.For(RunFigures.Together(
+            [.. Directory.GetFiles(Path.Combine(docs, "figures"), "*.json").Order(StringComparer.Ordinal)
+                .Select(f => new RunFigures(f, Results.Read(f)))])).ToDictionary(plot => plot.FileName);
+        string[] files = Directory.GetFiles(Path.Combine(docs, "plots"));
+        Assert.NotEmpty(files);
+        Assert.All(files, f => Assert.Equal(drawn[Path.GetFileName(f)].ToSvg(), File.ReadAllText(f)));
+    }
+
+    /// <param name="column">A system's name, optionally followed by a colon and a label, or "A / B".</param>
+    private static string[] Measured(IReadOnlyList<Figure> figures, string column) =>
+        column.Split(" / ") is [var over, var under]
+        ? [.. figures.Where(f => f.System == over).Join(figures.Where(f => f.System == under), f => f.Benchmark,
+            f => f.Benchmark, (a, b) => (a.Value / b.Value).ToString("0.00", CultureInfo.InvariantCulture))]
         : [.. figures.Where(f => f.System == column.Split(':')[0]).Select(f => ResultTable.Text(f.Value))];
 
     [GeneratedRegex(@"--json (docs/figures/\S+\.json)")]

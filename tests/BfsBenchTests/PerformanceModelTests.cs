@@ -19,7 +19,7 @@ public sealed class PerformanceModelTests
     /// too.
     /// </summary>
     [Fact]
-    public void In_the_thesis_network_an_operation_costs_about_what_it_says()
+    public void The_model_predicts_the_latency_of_the_thesis_network()
     {
         Assert.InRange(Slowdown(Surroundings.Thesis, 8, 8, readOnly: false), 2.7, 4.5);
         Assert.InRange(Slowdown(Surroundings.Thesis, 8, 8, readOnly: true), 1.4, 2.4);
@@ -28,7 +28,7 @@ public sealed class PerformanceModelTests
 
     /// <summary>§8.3.5: one round trip more for read-write, none for read-only.</summary>
     [Fact]
-    public void Far_apart_only_round_trips_count()
+    public void Round_trips_dominate_latency_in_a_wide_area_network()
     {
         Surroundings wan = Surroundings.Thesis.OverWan();
         Assert.InRange(Slowdown(wan, 8, 8, readOnly: false), 1.9, 2.15);

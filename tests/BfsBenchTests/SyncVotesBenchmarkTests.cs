@@ -1,5 +1,4 @@
 using BfsBench;
-using BfsBench.Protocols;
 
 namespace BfsTests.Benchmarks;
 

@@ -1,6 +1,6 @@
 using BfsCore;
 
-namespace BfsBench.Protocols;
+namespace BfsBench;
 
 /// <summary>
 /// Three crash-only replicas against four Byzantine ones, with and without flushes (docs/reference/comparison.md).

@@ -25,7 +25,7 @@ public sealed class CasdTests
     [InlineData("Byzantine", "Omission")]
     [InlineData("Byzantine", "Timing")]
     [InlineData("Byzantine", "Byzantine")]
-    public void Within_its_bounds_correct_replicas_agree(string tolerated, string fault) =>
+    public void Correct_replicas_agree_within_the_bounds(string tolerated, string fault) =>
         Assert.All(Scenario.Seeds(6), seed =>
         {
             using Scenario scenario = WithFaults(tolerated, fault, seed, out int[] correct);
@@ -50,7 +50,7 @@ public sealed class CasdTests
     [Theory]
     [InlineData(10, 0)]
     [InlineData(1, 5)]
-    public void Beyond_its_bounds_correct_replicas_disagree_where_BFT_only_waits(int slowdown, int skewMillis)
+    public void Correct_replicas_disagree_beyond_the_bounds_where_BFT_only_waits(int slowdown, int skewMillis)
     {
         Scenario BeyondBounds(string name)
         {
@@ -100,8 +100,11 @@ public sealed class CasdTests
         {
             if (fault == FaultClass.Byzantine && message is Diffusion { Update: var update } diffusion)
             {
-                othersRequest = update.Sender != replica ? update.Request : othersRequest;
-                if (update.Sender == replica && othersRequest is not null && update.TimeMicros % 2 == 0)
+                if (update.Sender != replica)
+                {
+                    othersRequest = update.Request;
+                }
+                else if (othersRequest is not null && update.TimeMicros % 2 == 0)
                 {
                     // Every other replica gets a different update for the same time.
                     send(to % 2 == 0 ? new Diffusion(update with { Request = othersRequest }, []).SignedBy(key)
@@ -109,7 +112,10 @@ public sealed class CasdTests
                     return;
                 }
                 // An extra hop would excuse a late message.
-                message = scenario.Random.PerMille(300) ? diffusion.SignedBy(key) : message;
+                if (scenario.Random.PerMille(300))
+                {
+                    message = diffusion.SignedBy(key);
+                }
             }
             if (scenario.Random.PerMille(700))
             {

@@ -11,14 +11,14 @@ public sealed class CommandTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    private static CommandResult Bench(params string[] arguments)
+    /// <summary>Without ./bfs, whose check for changed sources takes as long as the command.</summary>
+    private static CommandResult Bench(params string[] arguments) =>
+        Run("dotnet", [typeof(BenchProgram).Assembly.Location, .. arguments]);
+
+    private static CommandResult Run(string program, params string[] arguments)
     {
-        using Process process =
-            Process.Start(new ProcessStartInfo(Path.Combine(Repository.Root, "bfs"), ["bench", .. arguments])
-            {
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-            })!;
+        using Process process = Process.Start(
+            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
         Task<string> error = process.StandardError.ReadToEndAsync();
         string output = process.StandardOutput.ReadToEnd();
         process.WaitForExit();
@@ -45,7 +45,7 @@ public sealed class CommandTests : IDisposable
     [InlineData("cannot read /nowhere/x.json", "report", "/nowhere/x.json")]
     [InlineData("--clients takes numbers from 1 to 200", "micro", "--clients", "1,x")]
     [InlineData("has no figures: it must be what --json FILE wrote", "report", "/etc/passwd")]
-    public void Wrong_usage_ends_with_2(string message, params string[] arguments)
+    public void Wrong_usage_exits_with_code_2(string message, params string[] arguments)
     {
         CommandResult result = Bench(arguments);
         Assert.Equal(2, result.ExitCode);
@@ -56,9 +56,10 @@ public sealed class CommandTests : IDisposable
     [Fact]
     public void Help_names_the_command_as_one_types_it()
     {
-        CommandResult result = Bench("--help").Succeeded();
+        CommandResult result = Run(Path.Combine(Repository.Root, "bfs"), "bench", "--help").Succeeded();
         Assert.Contains("bfs bench [command]", result.Output, StringComparison.Ordinal);
         Assert.Contains("andrew", result.Output, StringComparison.Ordinal);
+        Assert.Contains("protocols", result.Output, StringComparison.Ordinal);
         Assert.DoesNotContain("serve", result.Output, StringComparison.Ordinal);
     }
 
@@ -70,7 +71,7 @@ public sealed class CommandTests : IDisposable
         Assert.Contains(JsonDocument.Parse(File.ReadAllText(json)).RootElement.EnumerateArray(),
             f => f.GetProperty("benchmark").GetString() == "checkpoint-page-random"
             && f.GetProperty("value").GetDouble() > 0);
-        Assert.Contains("<svg", File.ReadAllText(Path.Combine(_root, "c.html")), StringComparison.Ordinal);
+        Assert.Contains("image/svg+xml", File.ReadAllText(Path.Combine(_root, "c.html")), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -84,10 +85,9 @@ public sealed class CommandTests : IDisposable
             """);
         CommandResult result = Bench("report", json, "--plots", plots, "--report", page, "--markdown", markdown)
             .Succeeded();
-        Assert.Contains("2.50 ✓", result.Output, StringComparison.Ordinal);
-        Assert.Contains("| 2.50 ✓ |", File.ReadAllText(markdown), StringComparison.Ordinal);
-        Assert.Equal(["state-transfer.svg", "what-is-asked-of-bfs-and-what-was-measured.svg"], Directory.GetFiles(plots)
-            .Select(Path.GetFileName).Order());
+        Assert.Contains(" 2.50 ", result.Output, StringComparison.Ordinal);
+        Assert.Contains("| checkpoint-page-random | us | 2.50 |", File.ReadAllText(markdown), StringComparison.Ordinal);
+        Assert.Equal(["state-transfer.svg"], Directory.GetFiles(plots).Select(Path.GetFileName));
         Assert.Contains("state transfer", File.ReadAllText(page), StringComparison.OrdinalIgnoreCase);
         Assert.Equal(2, Bench("report", json, "--markdown", "/proc/x.md").ExitCode);
     }
@@ -102,13 +102,11 @@ public sealed class CommandTests : IDisposable
     [Trait("Category", "Long")]
     public async Task Andrew_on_a_drive_leaves_figures_and_nothing_else(bool interrupted)
     {
-        // Builds first what was edited: a compiler leaves files of its own.
-        Assert.Equal(0, Bench("--help").ExitCode);
         string json = Path.Combine(_root, "a.json");
         // Each system compiles the tree twice.
         string[] systems = TestSize.IsLong ? ["NO-REP", "local"] : ["NO-REP"];
-        var start = new ProcessStartInfo(Path.Combine(Repository.Root, "bfs"),
-            ["bench", "andrew", "--copies", "1", "--runs", "1", "--systems", string.Join(',', systems), "--json", json])
+        var start = new ProcessStartInfo("dotnet", [typeof(BenchProgram).Assembly.Location,
+            "andrew", "--copies", "1", "--runs", "1", "--systems", string.Join(',', systems), "--json", json])
         { RedirectStandardOutput = true, RedirectStandardError = true };
         // What it makes is made here, so that it can be found.
         start.Environment["TMPDIR"] = _root;

@@ -17,7 +17,7 @@ public sealed class ZyzzyvaTests
     }
 
     [Fact]
-    public void It_is_linearizable_under_crashes_loss_and_view_changes() => Assert.All(Scenario.Seeds(10), seed =>
+    public void Zyzzyva_is_linearizable_under_crashes_loss_and_view_changes() => Assert.All(Scenario.Seeds(10), seed =>
     {
         using var scenario = new Scenario(Zyzzyva, Scenario.Lossy, seed);
         scenario.CutOffInTurns(outages: 4, withinMicros: 200_000);
@@ -28,7 +28,7 @@ public sealed class ZyzzyvaTests
     });
 
     [Fact]
-    public void What_completed_on_the_fast_path_survives_the_crash_of_the_primary()
+    public void A_request_completed_on_the_fast_path_survives_a_crash_of_the_primary()
     {
         using var scenario = new Scenario(Zyzzyva, new Conditions(), seed: 1);
         scenario.Await(scenario.Simulation.Invoke(0, Scenario.Append("a")));

@@ -27,6 +27,26 @@ public sealed class ResultsTests
     }
 
     [Fact]
+    public void A_table_has_a_column_for_each_system_and_the_ratio() => Assert.Equal("""
+        | benchmark | unit | BFS | NO-REP | local | BFS / NO-REP |
+        | --- | --- | ---: | ---: | ---: | ---: |
+        | latency-0/0-rw | us | 3.00 | 2.00 |  | 1.50 |
+        | alone | s |  |  | 0.50 |  |
+
+        """, ResultTable.ToMarkdown(Some().Figures()));
+
+    [Fact]
+    public void Figures_of_one_kind_come_from_the_first_run_that_has_most_of_them()
+    {
+        static RunFigures Run(int value, params string[] names) =>
+            new($"{value}", [.. names.Select(name => new Figure(name, "BFS", value, "s", 1, value, value, null))]);
+        RunFigures first = Run(1, "latency-1", "dbench-1", "dbench-2", "growth-1");
+        RunFigures second = Run(2, "latency-1", "latency-2", "dbench-1", "andrew-total", "growth-1");
+        Assert.Equal(["dbench-1 1", "dbench-2 1", "growth-1 1", "latency-1 2", "latency-2 2", "andrew-total 2"],
+            RunFigures.Together([first, second]).Select(f => $"{f.Benchmark} {f.Value}"));
+    }
+
+    [Fact]
     public void Percents_have_no_ratio()
     {
         var results = new Results();
@@ -57,7 +77,7 @@ public sealed class ResultsTests
     [InlineData("null")]
     [InlineData("{}")]
     [InlineData("")]
-    public void A_file_of_something_else_has_no_figures(string text)
+    public void A_file_without_figures_is_refused(string text)
     {
         using var directory = new TempDirectory();
         string path = Path.Combine(directory.Path, "figures.json");
@@ -70,14 +90,15 @@ public sealed class ResultsTests
     }
 
     [Fact]
-    public void What_is_no_number_is_refused() =>
+    public void A_value_that_is_not_a_number_is_refused() =>
         Assert.Throws<InvalidOperationException>(() => new Results().Add("b", "BFS", "s", double.NaN));
 
     [Theory]
     [InlineData(2, 2.0)]
     [InlineData(2.5, 1.0, 2.0, 3.0, 9.0)]
     [InlineData(2, 3.0, 2.0, 1.0)]
-    public void Median(double expected, params double[] values) => Assert.Equal(expected, Statistics.Median(values));
+    public void The_median_is_the_middle_value_or_the_mean_of_the_middle_two(double expected, params double[] values) =>
+        Assert.Equal(expected, Statistics.Median(values));
 
     [Theory]
     [InlineData(0.5, 5)]
@@ -85,11 +106,11 @@ public sealed class ResultsTests
     [InlineData(0.99, 10)]
     [InlineData(0, 1)]
     [InlineData(1, 10)]
-    public void Quantile(double part, double expected) =>
+    public void A_quantile_is_the_smallest_value_that_covers_its_share(double part, double expected) =>
         Assert.Equal(expected, Statistics.Quantile(Enumerable.Range(1, 10).Select(i => (double)i), part));
 
     [Fact]
-    public void A_line_through_points_on_a_line()
+    public void Least_squares_finds_the_line_through_collinear_points()
     {
         (double intercept, double slope) = Statistics.Line([(0, 7), (1, 9), (5, 17)]);
         Assert.Equal(7, intercept, 9);
@@ -121,7 +142,7 @@ public sealed class ResultsTests
     }
 
     [Fact]
-    public void Dbench_and_the_large_file_can_be_had_once_where_they_are_compared()
+    public void A_quick_run_measures_dbench_and_the_large_file_once_on_the_main_systems()
     {
         IFileWorkload[] quick = [new DbenchProgram(20, once: true), new SequentialFiles("large", 1, once: true)];
         Assert.All(quick, w => Assert.Equal((true, true, false, false),

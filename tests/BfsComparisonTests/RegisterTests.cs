@@ -11,7 +11,7 @@ public sealed class RegisterTests
     [InlineData("register-majority", 1)]
     [InlineData("register-weighted", 1)]
     [InlineData("register-grid", 2)]
-    public void It_is_linearizable_under_crashes_and_loss(string name, int crashes) =>
+    public void The_register_is_linearizable_under_crashes_and_loss(string name, int crashes) =>
         Assert.All(Scenario.Seeds(20), seed =>
         {
             Protocol protocol = Protocol.Named(name);
@@ -50,7 +50,7 @@ public sealed class RegisterTests
     }
 
     [Fact]
-    public void No_write_quorum_fits_beside_a_read_quorum()
+    public void Every_write_quorum_intersects_every_read_quorum()
     {
         QuorumSystem[] systems = [QuorumSystem.Majority(4), QuorumSystem.Majority(5), QuorumSystem.Grid(3, 3),
             QuorumSystem.Grid(2, 4), QuorumSystem.Weighted([3, 2, 1, 1], toRead: 2, toWrite: 6)];

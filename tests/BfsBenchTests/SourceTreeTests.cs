@@ -10,7 +10,7 @@ public sealed class SourceTreeTests : IDisposable
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
     [Fact]
-    public void It_is_as_large_as_the_originals_and_the_same_every_time()
+    public void The_source_tree_has_the_size_of_Andrews_and_a_fixed_content()
     {
         Assert.Equal(70, SourceTree.Files.Count);
         Assert.Equal(5, SourceTree.Directories.Count);
@@ -25,7 +25,7 @@ public sealed class SourceTreeTests : IDisposable
 
     [Fact]
     [Trait("Category", "Long")]
-    public void It_compiles_without_warnings_and_computes_something()
+    public void The_source_tree_compiles_without_warnings_and_its_program_runs()
     {
         SourceTree.WriteTo(_root);
         string script = Path.Combine(_root, SourceTree.BuildScript);
