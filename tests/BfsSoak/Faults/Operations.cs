@@ -64,7 +64,8 @@ internal sealed class Operations(Run run, Cluster cluster, Clients clients)
         // A listen address is for one public address, so behind NAT the replica would not come back by itself.
         if (variant % 2 == 0 && !replica.Machine.IsBehindNat)
         {
-            if (variant % 4 == 0 && cluster.Network is { } network)
+            // The spare address has no IPv6 to fall back on.
+            if (variant % 4 == 0 && cluster.Network is { HasCuts: false } network)
             {
                 return MoveToSpareAddress(replica, network);
             }

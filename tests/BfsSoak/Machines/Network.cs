@@ -29,6 +29,8 @@ internal sealed class Network
 
     public HostNames Names { get; }
 
+    public bool HasCuts => _dropped.Count > 0;
+
     public static bool CanShape => Works("tc qdisc add dev lo root tbf rate 1mbit burst 16kb latency 100ms");
 
     public static bool CanTranslate =>
