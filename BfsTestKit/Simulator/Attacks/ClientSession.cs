@@ -25,7 +25,10 @@ internal sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExcha
         byte[] secrets = new byte[config.N * MacKey.KeyBytes];
         entropy.Fill(secrets);
         ulong counter = exchange.NextCounter();
-        Number = sameSession ? Number : counter;
+        if (!sameSession)
+        {
+            Number = counter;
+        }
         byte[] message = new byte[NewKey.SizeFor(config.N)];
         exchange.Create(message, Id.Value, counter, Number, secrets);
         for (int i = 0; i < config.N; i++)

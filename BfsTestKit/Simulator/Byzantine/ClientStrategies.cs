@@ -124,7 +124,10 @@ internal sealed class NeverSigner(FaultyClient self) : ISendStrategy
             self.TryRead(message, out request);
             for (int i = 0; i < self.Replicas; i++)
             {
-                message = i == self.Primary ? message : self.WithWrongMac(message, request, i);
+                if (i != self.Primary)
+                {
+                    message = self.WithWrongMac(message, request, i);
+                }
             }
             self.Count(this);
         }

@@ -118,8 +118,10 @@ internal sealed class Conspirator : ISendStrategy
         if (_claim == Ahead && checkpoints.Count > 0)
         {
             SeqNum next = checkpoints[^1].Seq + _self.Config.CheckpointPeriod;
-            checkpoints = next <= honest.StableCheckpoint + _self.Config.LogSize
-                ? [.. checkpoints, new ViewChangeEntry(next, _invented, default)] : checkpoints;
+            if (next <= honest.StableCheckpoint + _self.Config.LogSize)
+            {
+                checkpoints = [.. checkpoints, new ViewChangeEntry(next, _invented, default)];
+            }
         }
         return Write(honest, honest.StableCheckpoint, checkpoints, [.. p.Values], [.. q.Values]);
     }

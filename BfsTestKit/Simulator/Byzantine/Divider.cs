@@ -55,7 +55,10 @@ internal sealed class Divider : ISendStrategy, IListener
             && Batch.TryRead(message, _self.Format) is { } batch
             && batch.Entries.TrueForAll(e => e.Bytes.Length > PrePrepare.SeparateEntryBytes))
         {
-            _proposal = proposal.RequestCount > 0 ? message : _proposal;
+            if (proposal.RequestCount > 0)
+            {
+                _proposal = message;
+            }
         }
         if (tag != MessageTag.ViewChange || !ViewChange.TryParse(message, _self.Config, out ViewChange other)
             || other.Replica.Value != from || !Leads(other.View) || other.View < _view)

@@ -78,7 +78,10 @@ internal sealed class StaleReader(FaultyReplica self, bool keepsCommits = false)
         }
         (Digest digest, SeqNum state, byte[]? result) = answers[^2];
         // The state that it had then, or the one that others will name.
-        state = self.Random.PerMille(500) ? state : reply.State;
+        if (!self.Random.PerMille(500))
+        {
+            state = reply.State;
+        }
         bool whole = reply.HasResult && result is not null;
         var stale = new byte[Reply.HeaderBytes + (whole ? result!.Length : 0) + self.Format.ReplyProofBytes];
         Reply.Write(stale, self.Format, whole

@@ -187,7 +187,10 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
             SimulationException.Require(locked is null || locked == batch,
                 $"in v{view} {seq} prepared as {batch}, though in an earlier view f+1 correct replicas prepared "
                 + $"{locked}");
-            locked = BitOperations.PopCount(who) > _maxFaulty ? batch : locked;
+            if (BitOperations.PopCount(who) > _maxFaulty)
+            {
+                locked = batch;
+            }
         }
     }
 
@@ -292,7 +295,7 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
             StateTransfers++;
             _executed[replica.Value] = _committed[replica.Value] = seq;
         }
-        HighestStable = seq > HighestStable ? seq : HighestStable;
+        HighestStable = SeqNum.Max(HighestStable, seq);
         Agree(_checkpoints, seq, state, replica, "stable checkpoint");
     }
 

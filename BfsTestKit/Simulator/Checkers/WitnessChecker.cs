@@ -130,9 +130,14 @@ internal sealed class WitnessChecker
             {
                 if (_placeOf.TryGetValue(Key(other.Operation), out long place))
                 {
-                    window.Earliest = other.Returned < read.Invoked
-                        ? Math.Max(window.Earliest, place) : window.Earliest;
-                    window.Latest = other.Invoked > read.Returned ? Math.Min(window.Latest, place - 1) : window.Latest;
+                    if (other.Returned < read.Invoked)
+                    {
+                        window.Earliest = Math.Max(window.Earliest, place);
+                    }
+                    if (other.Invoked > read.Returned)
+                    {
+                        window.Latest = Math.Min(window.Latest, place - 1);
+                    }
                 }
             }
             _windows[read] = window;

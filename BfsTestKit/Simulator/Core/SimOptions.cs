@@ -268,7 +268,10 @@ internal sealed record SimOptions
             KeyRefreshMillis = random.Choose(0, 0, 500, 2_000),
             Recoveries = random.Choose(0, 0, 1, 4),
         };
-        options = random.PerMille(100) ? options.WithIntrusions() : options;
+        if (random.PerMille(100))
+        {
+            options = options.WithIntrusions();
+        }
         return options with { Leases = random.PerMille(400) };
     }
 }

@@ -165,7 +165,7 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
         var self = new ReplicaId(node.Address);
         View view = node.Replica.View;
         SeqNum seq = node.Replica.LastExecuted + random.Between(-4, 8);
-        seq = seq.Value < 1 ? new SeqNum(1) : seq;
+        seq = SeqNum.Max(seq, new SeqNum(1));
         byte[] buffer = new byte[4096];
         (int size, int header) = random.Below(5) switch
         {

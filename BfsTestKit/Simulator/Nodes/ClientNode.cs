@@ -126,8 +126,9 @@ internal sealed class ClientNode : SimNode, IClientHandler
         bool durable = !readOnly && _options.DurablePerMille > 0 && _random.PerMille(_options.DurablePerMille);
         HistoryEntry entry = _history.Invoke(Client.Id.Value, operation, durable);
         _outstanding.Add(tag, new Begun(entry, _cache?.Begin(operation) ?? default, _events.NowMicros));
-        SimulationException.Require(Client.TryInvoke(operation, readOnly ? RequestKind.ReadOnly
-            : durable ? RequestKind.Durable : RequestKind.Ordered, tag), "a client has no slot for its lane");
+        RequestKind ordered = durable ? RequestKind.Durable : RequestKind.Ordered;
+        bool invoked = Client.TryInvoke(operation, readOnly ? RequestKind.ReadOnly : ordered, tag);
+        SimulationException.Require(invoked, "a client has no slot for its lane");
         WakeUpSoon();
     }
 

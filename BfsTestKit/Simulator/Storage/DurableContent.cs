@@ -51,7 +51,11 @@ internal sealed class DurableContent(SimFileSystem disk)
             }
             using var content = new DurableFile(file);
             VoteLogHeader header = VoteLogHeader.Read(content);
-            Generation part = _parts[i] = _parts[i].Number == header.Generation ? _parts[i] : new(header.Generation);
+            if (_parts[i].Number != header.Generation)
+            {
+                _parts[i] = new Generation(header.Generation);
+            }
+            Generation part = _parts[i];
             var files = new BulkFiles(((IStorageFile)content).ReadExactly, Reader(Spool.Name), Reader("state.image"));
             if (part.Number > _log.Number && part.ReadOn(content, files, Recovered()) >= header.InitialEnd)
             {
@@ -141,7 +145,10 @@ internal sealed class DurableContent(SimFileSystem disk)
                 case VoteRecordKind.Committed or VoteRecordKind.Retained:
                     Committed[seq] = record.Digest;
                     // A null batch has no requests.
-                    _ = record.Digest.IsZero && Batches.Add((seq, default));
+                    if (record.Digest.IsZero)
+                    {
+                        Batches.Add((seq, default));
+                    }
                     break;
                 case VoteRecordKind.Undone:
                     Committed.Keys.Where(other => other > seq).ToList().ForEach(other => Committed.Remove(other));

@@ -129,8 +129,12 @@ internal sealed class ReplicaDisk
     }
 
     /// <param name="lostRecords">With 0 nothing is lost, from 1000 on all that was not synced.</param>
-    public void FailPower(int lostRecords) =>
-        FailPower(lostRecords == 0 ? PowerLoss.None : lostRecords < 1000 ? PowerLoss.Some : PowerLoss.All);
+    public void FailPower(int lostRecords) => FailPower(lostRecords switch
+    {
+        0 => PowerLoss.None,
+        < 1000 => PowerLoss.Some,
+        _ => PowerLoss.All,
+    });
 
     /// <summary>The state's files are gone; the log is not.</summary>
     public void LoseImage() => Remove(name => name.StartsWith("state.", StringComparison.Ordinal));

@@ -153,7 +153,10 @@ internal sealed class SimFile(SimFileSystem disk)
         }
         long kept = keptThrough(-1);
         int firstLost = _resizes.FindIndex(resize => resize.Stamp > kept);
-        Length = firstLost < 0 ? Length : _resizes[firstLost].Before;
+        if (firstLost >= 0)
+        {
+            Length = _resizes[firstLost].Before;
+        }
         _reservedBytes = Math.Min(_reservedBytes, Length);
         Punch(Length, ((long)_pages.Count * PageBytes) - Length);
         for (int page = 0; page < _pages.Count; page++)
@@ -201,7 +204,7 @@ internal sealed class SimFile(SimFileSystem disk)
     private void WriteInPage(long offset, ReadOnlySpan<byte> bytes)
     {
         (long page, long at) = Math.DivRem(offset, PageBytes);
-        _ = _unreadable.Count > 0 && _unreadable.Remove(page);
+        _unreadable.Remove(page);
         ReadOnlySpan<byte> old = PageAt(page).Slice((int)at, bytes.Length);
         int same = old.CommonPrefixLength(bytes);
         if (same == bytes.Length)

@@ -106,8 +106,13 @@ internal sealed class SimFileSystem(SimRandom random)
 
     public void FailPower(PowerLoss loss)
     {
-        long? moment = _liesSince is { } since ? since + random.Below(Stamp - since + 1)
-            : loss == PowerLoss.None ? Stamp : loss == PowerLoss.All ? 0 : random.PerMille(200) ? DrawMoment() : null;
+        long? moment = loss switch
+        {
+            _ when _liesSince is { } since => since + random.Below(Stamp - since + 1),
+            PowerLoss.None => Stamp,
+            PowerLoss.All => 0,
+            _ => random.PerMille(200) ? DrawMoment() : null,
+        };
         SimFile[] files = [.. _names.Values.Concat(_renames.Select(r => r.Before).OfType<SimFile>()).Distinct()];
         foreach (SimFile file in files)
         {

@@ -48,7 +48,7 @@ internal sealed class ClaimChecker(ClusterConfig config, Machine[] machines)
     {
         Machine machine = machines[replica];
         ref SeqNum claimed = ref _own[replica].Claimed;
-        claimed = claimed < machine.Replica.LastCommitted ? claimed : machine.Replica.LastCommitted;
+        claimed = new SeqNum(Math.Min(claimed.Value, machine.Replica.LastCommitted.Value));
         if (Is(MessageTag.OnDisk, message) && Vote.TryParse(message, MessageTag.OnDisk, config.Format, out Vote claim))
         {
             SeqNum before = _claims.GetValueOrDefault((replica, claim.View));

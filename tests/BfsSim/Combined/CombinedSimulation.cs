@@ -143,7 +143,8 @@ internal sealed class CombinedSimulation : ISimulation
         SimOptions options = SimOptions.Draw(_random.Fork());
         int period = _random.Choose(2, 4, 4, 8, 16), clients = 2 + World.SpareClients, slots = _random.Between(1, 2);
         long micros = _random.Between(2, 6) * (_enabled.HasExtended ? 1_500_000L : 1_000_000L);
-        int operations = _random.Between(30, 120) + (_hasHolders ? 300 : _enabled.HasSnapshots ? 100 : 0);
+        int extra = _enabled.HasSnapshots ? 100 : 0;
+        int operations = _random.Between(30, 120) + (_hasHolders ? 300 : extra);
         return options with
         {
             Files = options.Files || _hasHolders || _hasBulk || _enabled.HasSnapshots,

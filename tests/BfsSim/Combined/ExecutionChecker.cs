@@ -110,7 +110,7 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
         }
         if (stable)
         {
-            HighestStable = seq > HighestStable ? seq : HighestStable;
+            HighestStable = SeqNum.Max(HighestStable, seq);
             SimulationException.Require(seq <= _undoableThrough || _stable.TryAdd(seq, state) || _stable[seq] == state,
                 $"stable checkpoint {seq} of {replica} is {state}, another correct replica had {_stable[seq]}");
         }

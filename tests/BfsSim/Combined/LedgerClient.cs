@@ -101,8 +101,11 @@ internal sealed class LedgerClient : SimNode, IClientHandler
             return;
         }
         (byte[] operation, bool readOnly) = _workload.Next();
-        kind ??= readOnly ? RequestKind.ReadOnly
-            : _random.PerMille(_world.Options.DurablePerMille) ? RequestKind.Durable : RequestKind.Ordered;
+        if (readOnly)
+        {
+            kind ??= RequestKind.ReadOnly;
+        }
+        kind ??= _random.PerMille(_world.Options.DurablePerMille) ? RequestKind.Durable : RequestKind.Ordered;
         TryInvoke(operation, kind.Value, result => _workload.Completed(operation, result));
     }
 

@@ -69,7 +69,10 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         world.Note("faults end");
         world.Network.Heal();
         world.Filters.Clear();
-        ClockOffsetNanos = random.PerMille(800) ? 0 : ClockOffsetNanos;
+        if (random.PerMille(800))
+        {
+            ClockOffsetNanos = 0;
+        }
         foreach (Machine machine in _machines)
         {
             CorrectClock(machine);

@@ -59,7 +59,10 @@ internal sealed class SlowLinks(World world) : ILinkModel
             return null;
         }
         long delay = Math.Max(_up[from].Send(message.Length, Now), _down[to].Send(message.Length, Now));
-        delay = isLarge ? delay : Math.Min(delay, QueueMicros);
+        if (!isLarge)
+        {
+            delay = Math.Min(delay, QueueMicros);
+        }
         if (isLarge)
         {
             path.LargeUntilMicros = Math.Max(path.LargeUntilMicros, Now + delay);
@@ -91,9 +94,15 @@ internal sealed class SlowLinks(World world) : ILinkModel
             IsReceiving: Now < back.LargeUntilMicros, back.TransferMicros);
     }
 
-    public long MicrosSinceDelivery(int client, int replica, int slot) => world.Machines[replica].Has(Flaws.Lies) ? 0
-        : PathOf(client, replica).DeliveredMicros.TryGetValue(slot, out long micros) ? Math.Max(0, Now - micros)
-        : long.MaxValue;
+    public long MicrosSinceDelivery(int client, int replica, int slot)
+    {
+        if (world.Machines[replica].Has(Flaws.Lies))
+        {
+            return 0;
+        }
+        bool delivered = PathOf(client, replica).DeliveredMicros.TryGetValue(slot, out long micros);
+        return delivered ? Math.Max(0, Now - micros) : long.MaxValue;
+    }
 
     private void Limit(Link[] links, int megabits)
     {

@@ -76,7 +76,10 @@ internal sealed class MemoryVoteLog : IBulkLog
         int count = _valid.Count;
         Action end = () =>
         {
-            _onDisk = generation == _valid ? Math.Max(_onDisk, count) : _onDisk;
+            if (generation == _valid)
+            {
+                _onDisk = Math.Max(_onDisk, count);
+            }
             Synced = Math.Max(Synced, number);
         };
         (SyncWanted ?? (reached => reached()))(end);

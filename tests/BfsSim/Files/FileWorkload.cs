@@ -37,8 +37,14 @@ internal sealed class FileWorkload(SimOptions options, SimRandom random, uint fi
                 FileOp.Unlink,
                 FileOp.Rmdir, FileOp.Rename, FileOp.Link, FileOp.Symlink, FileOp.Fsync, FileOp.ReleaseOrphan);
         // No random draw, so that the seeds used as regression tests keep their meaning.
-        op = op == FileOp.Write && _number % 2 == 1 ? FileOp.WriteParts : op;
-        op = options.TellVersions && _number % 3 == 0 ? NewerThan(op) : op;
+        if (op == FileOp.Write && _number % 2 == 1)
+        {
+            op = FileOp.WriteParts;
+        }
+        if (options.TellVersions && _number % 3 == 0)
+        {
+            op = NewerThan(op);
+        }
         var writer = new WireWriter(_buffer);
         writer.U16((ushort)op);
         writer.U16(1);

@@ -50,9 +50,19 @@ internal sealed class HolderWorkload(SimRandom random, FileWorkload common, List
         _retries.Clear();
     }
 
-    public (byte[] Operation, bool ReadOnly) Next() => _retries.TryDequeue(out byte[]? retry) ? (retry, false)
-        : _step is null && (!_isGranted || random.PerMille(700)) ? (_step = NextStep(), false)
-        : homes.Count > 0 && random.PerMille(600) ? Stray() : common.Next();
+    public (byte[] Operation, bool ReadOnly) Next()
+    {
+        if (_retries.TryDequeue(out byte[]? retry))
+        {
+            return (retry, false);
+        }
+        if (_step is null && (!_isGranted || random.PerMille(700)))
+        {
+            _step = NextStep();
+            return (_step, false);
+        }
+        return homes.Count > 0 && random.PerMille(600) ? Stray() : common.Next();
+    }
 
     public void Completed(byte[] operation, ReadOnlySpan<byte> result)
     {
@@ -190,7 +200,10 @@ internal sealed class HolderWorkload(SimRandom random, FileWorkload common, List
         _held.AddRange(_listed.Where((_, i) => i < grant.Granted.Length && grant.Granted[i] != 0));
         grant.Reserved.ForEach(_reserved.Enqueue);
         // Its directory may be contended, or undone by a power failure.
-        _home = _held.Contains(_home) || random.PerMille(400) ? _home : default;
+        if (!_held.Contains(_home) && !random.PerMille(400))
+        {
+            _home = default;
+        }
     }
 
     private (byte[], bool) Stray()

@@ -27,24 +27,35 @@ internal static class TreeComparison
         foreach (((string path, TreeNode a), (_, TreeNode b)) in expected.Walk().Zip(actual.Walk()))
         {
             bool isFirst = firstPaths.TryAdd(a, path) | actualFirstPaths.TryAdd(b, path);
-            string? problem = withLinks && firstPaths[a] != actualFirstPaths[b]
-                ? $"is the file /{actualFirstPaths[b]}, not /{firstPaths[a]}"
-                : isFirst ? Difference(a, b, compared) : null;
-            if (problem is not null)
+            if (withLinks && firstPaths[a] != actualFirstPaths[b])
+            {
+                throw new SimulationException(
+                    $"{what}: /{path} is the file /{actualFirstPaths[b]}, not /{firstPaths[a]}");
+            }
+            if (isFirst && Difference(a, b, compared) is { } problem)
             {
                 throw new SimulationException($"{what}: /{path} {problem}");
             }
         }
     }
 
-    private static string? Difference(TreeNode a, TreeNode b, Func<FileAttributes, object> compared) =>
-        !a.Names.Keys.SequenceEqual(b.Names.Keys) ? $"lacks [{string.Join(", ", a.Names.Keys.Except(b.Names.Keys))}] "
-            + $"and has [{string.Join(", ", b.Names.Keys.Except(a.Names.Keys))}]"
-        : !compared(a.Attributes).Equals(compared(b.Attributes))
-            ? $"has {compared(b.Attributes)}, not {compared(a.Attributes)}"
-        : !a.HasContentOf(b) ? "has other content"
-        : !a.Xattrs.Keys.SequenceEqual(b.Xattrs.Keys)
-            || !a.Xattrs.All(xattr => xattr.Value.AsSpan().SequenceEqual(b.Xattrs[xattr.Key]))
-            ? "has other extended attributes"
-        : null;
+    private static string? Difference(TreeNode a, TreeNode b, Func<FileAttributes, object> compared)
+    {
+        if (!a.Names.Keys.SequenceEqual(b.Names.Keys))
+        {
+            return $"lacks [{string.Join(", ", a.Names.Keys.Except(b.Names.Keys))}] "
+                + $"and has [{string.Join(", ", b.Names.Keys.Except(a.Names.Keys))}]";
+        }
+        if (!compared(a.Attributes).Equals(compared(b.Attributes)))
+        {
+            return $"has {compared(b.Attributes)}, not {compared(a.Attributes)}";
+        }
+        if (!a.HasContentOf(b))
+        {
+            return "has other content";
+        }
+        bool sameXattrs = a.Xattrs.Keys.SequenceEqual(b.Xattrs.Keys)
+            && a.Xattrs.All(xattr => xattr.Value.AsSpan().SequenceEqual(b.Xattrs[xattr.Key]));
+        return sameXattrs ? null : "has other extended attributes";
+    }
 }

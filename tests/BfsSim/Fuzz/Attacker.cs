@@ -47,7 +47,10 @@ internal sealed class Attacker(ClusterConfig config, ReplicaId replica, ClientId
         {
             _replicaToClient[index] = KeyExchange.DeriveClientKeys(key).ReplicaToClient;
         }
-        Session = newKey.Principal == client.Value ? newKey.Session : Session;
+        if (newKey.Principal == client.Value)
+        {
+            Session = newKey.Session;
+        }
         for (int j = 0; index >= 0 && newKey.Principal == client.Value && j < config.N; j++)
         {
             _clientTo[j] = exchange.TryOpen(newKey, new ReplicaId(j), key)

@@ -114,8 +114,10 @@ internal sealed class FileTarget : IDisposable
         _pages.ReadOnlyGuard = readOnly;
         int length = _checked.Execute(context, operation, _result);
         _pages.ReadOnlyGuard = false;
-        _history = readOnly ? _history
-            : _snapshotChecker.After(_history, context, operation, _result.AsSpan(0, length));
+        if (!readOnly)
+        {
+            _history = _snapshotChecker.After(_history, context, operation, _result.AsSpan(0, length));
+        }
         return length;
     }
 }

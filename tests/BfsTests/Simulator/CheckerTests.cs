@@ -51,7 +51,7 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void What_one_client_has_read_a_later_read_may_not_miss()
+    public void A_later_read_may_not_miss_a_value_that_was_read()
     {
         HistoryEntry put = Entry(Operation('p', "1"), 0, 10, Nothing);
         Assert.False(IsLinearizable(put, Entry(GetK, 1, 2, Found("1")), Entry(GetK, 3, 4, Nothing)));
@@ -81,7 +81,7 @@ public sealed class CheckerTests
     /// in every order.
     /// </summary>
     [Fact]
-    public void Many_operations_without_response_do_not_make_it_give_up()
+    public void The_checker_copes_with_many_operations_without_response()
     {
         HistoryEntry[] lost = [.. Enumerable.Range(0, 40).Select(i => Entry(Operation('a', $"<{i}>"), i, 0, null))];
         Assert.True(IsLinearizable([.. lost, Entry(GetK, 50, 51, Found("<7><3>")),

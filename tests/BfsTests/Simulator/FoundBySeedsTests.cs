@@ -78,7 +78,7 @@ public sealed class FoundBySeedsTests
     /// the view, and are for those who have to fetch it (§3.2.4).
     /// </summary>
     [Fact]
-    public void Where_a_new_view_starts_is_fetched_though_a_replica_that_named_it_takes_back_its_word()
+    public void A_new_views_checkpoint_is_fetched_though_a_replica_retracts_it()
     {
         using InMemoryCluster cluster = new InMemoryCluster(
             c => c with
@@ -169,7 +169,7 @@ public sealed class FoundBySeedsTests
 
     /// <summary>Pitfall 13: it has all of the batch but the commits, which those who have gone on never send.</summary>
     [Fact]
-    public void Who_has_prepared_and_gets_too_few_commits_learns_that_it_committed()
+    public void A_prepared_replica_with_too_few_commits_learns_the_outcome()
     {
         using InMemoryCluster cluster = new InMemoryCluster();
         cluster.Start();

@@ -9,7 +9,7 @@ namespace BfsTests.Simulator;
 public sealed class FuzzTests(ITestOutputHelper output)
 {
     [Fact]
-    [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
     public void Fixed_inputs_do_no_harm() => Run(seed: 1, inputs: TestSize.Of(100_000, longRun: 2_000_000));
 
     [Fact]

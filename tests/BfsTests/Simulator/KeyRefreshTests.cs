@@ -16,6 +16,7 @@ public sealed class KeyRefreshTests(ITestOutputHelper output)
     /// occasionally, but rarely, cause a correct primary to be replaced.
     /// </summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Operations_complete_though_keys_change_every_second_and_a_round_trip_takes_400_ms()
     {
         long replaced = 0;

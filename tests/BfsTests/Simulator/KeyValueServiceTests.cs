@@ -31,7 +31,7 @@ public sealed class KeyValueServiceTests : IDisposable
     }
 
     [Fact]
-    public void It_puts_gets_and_appends()
+    public void The_service_puts_gets_and_appends()
     {
         Assert.Equal("1", Execute('g', "k"));
         Assert.Equal("1", Execute('p', "k", "v"));
@@ -42,7 +42,7 @@ public sealed class KeyValueServiceTests : IDisposable
     }
 
     [Fact]
-    public void What_does_not_fit_is_refused_and_changes_nothing()
+    public void An_oversized_value_is_refused_and_changes_nothing()
     {
         Assert.Equal("2", Execute('p', "k", new string('v', KeyValueService.MaxValueBytes + 1)));
         Assert.Equal("1", Execute('g', "k"));
@@ -68,7 +68,7 @@ public sealed class KeyValueServiceTests : IDisposable
 
     /// <summary>The model that histories are checked against says the same.</summary>
     [Fact]
-    public void It_agrees_with_its_model()
+    public void The_service_agrees_with_its_model()
     {
         var random = new SimRandom(6);
         SimOptions options = SimOptions.Draw(random) with

@@ -18,10 +18,12 @@ public sealed class MountSimulationTests
     public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(66).TraceHash, Run(66).TraceHash);
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Snapshots_have_what_any_mount_had_closed() => SeedSearch.Find(3000027, "a file in a snapshot",
         seed => Run(seed).Tally["files checked in snapshots"] > 0);
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
     {
         Tally total = new();

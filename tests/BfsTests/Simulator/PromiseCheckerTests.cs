@@ -17,7 +17,7 @@ public sealed class PromiseCheckerTests
     public PromiseCheckerTests() => _checker = new PromiseChecker(_ledger, files: false);
 
     [Fact]
-    public void Nothing_is_undone_without_a_power_failure()
+    public void An_operation_undone_without_a_power_failure_is_a_violation()
     {
         Complete(_ledger.Root);
         AssertReports("had completed", () => Complete(_ledger.Root));
@@ -51,7 +51,7 @@ public sealed class PromiseCheckerTests
     }
 
     [Fact]
-    public void No_loss_is_reported_without_one()
+    public void A_loss_reported_without_a_loss_is_a_violation()
     {
         LedgerEntry first = Complete(_ledger.Root);
         _checker.AllowUndoing();

@@ -19,13 +19,14 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
     private static readonly ConcurrentDictionary<int, (long Copy, long Remove)> s_alone = [];
 
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(22)]
     [InlineData(1)]
     public void Beside_a_writer_in_another_directory_a_mount_is_nearly_as_fast_as_alone(int directories) =>
         Compare(directories, 1.3, (mount, i) => SaveAsync(mount, $"b/{i}"));
 
     [Fact]
-    public void Beside_a_lister_of_its_directory_it_takes_at_most_twice_as_long() =>
+    public void A_mount_takes_at_most_twice_as_long_beside_a_lister_of_its_directory() =>
         Compare(22, 2, (mount, _) => mount.Kernel.Paths.ListAsync(mount.Kernel.NewThread(1), "a/tree"));
 
     /// <summary>So one listing a second at most halves its speed.</summary>
@@ -40,6 +41,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
 
     /// <summary>The cache is cold, so the mount learns of the files only as it lists their directories.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Beside_an_idle_mount_an_older_tree_is_requested_ahead_of_its_removal()
     {
         long alone = RemoveOlderTree(mounts: 1), shared = RemoveOlderTree(mounts: 2);
@@ -202,7 +204,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
 
     /// <summary>No other mount has ever seen the source directory, so its change invalidates nothing.</summary>
     [Fact]
-    public void Nobody_sees_a_file_leave_a_new_directory_while_a_mount_serves_its_target_without_it() =>
+    public void A_move_from_a_new_directory_stays_invisible_while_its_target_is_cached() =>
         Run(3, async cluster =>
         {
             MountNode mover = cluster.Mounts[0], cutOff = cluster.Mounts[1], reader = cluster.Mounts[2];

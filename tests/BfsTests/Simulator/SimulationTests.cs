@@ -7,8 +7,6 @@ namespace BfsTests.Simulator;
 /// <summary>Whole clusters in virtual time (§2.2: safety always, liveness once the network behaves).</summary>
 public sealed class SimulationTests(ITestOutputHelper output)
 {
-    private const int FreshSeedsOfProfile = 1;
-
     private static readonly int FixedSeeds = TestSize.Of(100, longRun: 500);
     private static readonly int FreshSeeds = TestSize.Of(5, longRun: 100);
     private static readonly int SoakSeeds = TestSize.Of(3, longRun: 100);
@@ -24,7 +22,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
     public void Fixed_seeds_violate_nothing()
     {
         List<SimResult> results = RunAll(1, FixedSeeds);
@@ -51,18 +49,15 @@ public sealed class SimulationTests(ITestOutputHelper output)
         RunAll(first, FreshSeeds);
     }
 
-    /// <summary>Narrower mixes, most of them of one kind of liar each.</summary>
+    /// <summary>Narrower mixes, most of them of one kind of liar each. "--long" draws a fresh seed.</summary>
     [Fact]
     [Trait("Category", "Slow")]
     [Trait("Category", "Long")]
-    public void Fresh_seeds_of_each_profile_violate_nothing()
+    public void A_seed_of_each_profile_violates_nothing()
     {
-        long first = Random.Shared.NextInt64(1L << 40);
-        foreach (string profile in SimProfiles.All.Keys)
-        {
-            output.WriteLine($"seeds {first} to {first + FreshSeedsOfProfile - 1} --profile {profile}");
-            RunAll(first, FreshSeedsOfProfile, profile);
-        }
+        long seed = TestSize.IsLong ? Random.Shared.NextInt64(1L << 40) : 1;
+        string[] profiles = [.. SimProfiles.All.Keys];
+        Background.For(profiles.Length, i => Run(seed, profiles[i]));
     }
 
     /// <summary>The simulation checks that every batch that a replica takes for committed had a quorum.</summary>
@@ -98,6 +93,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>A replica must not mistake its retained batches for ones that the others have, or have lost.</summary>
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(11)]
     [InlineData(26)]
     [InlineData(129)]
@@ -140,10 +136,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
             return logsDiffer;
         });
 
-    private List<SimResult> RunAll(long first, int count, string? profile = null)
+    private List<SimResult> RunAll(long first, int count)
     {
         var results = new SimResult[count];
-        Background.For(count, i => results[i] = Run(first + i, profile));
+        Background.For(count, i => results[i] = Run(first + i));
         foreach (SimResult result in results)
         {
             output.WriteLine(result.ToString());

@@ -9,6 +9,7 @@ public sealed class SlowLinksTests
     private const int FixedSeeds = 24;
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Fixed_seeds_violate_nothing_and_meet_every_feature()
     {
         var results = new SimResult[FixedSeeds];

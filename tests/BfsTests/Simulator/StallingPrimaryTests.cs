@@ -10,7 +10,8 @@ namespace BfsTests.Simulator;
 /// </summary>
 public sealed class StallingPrimaryTests(ITestOutputHelper output)
 {
-    public static TheoryData<int> Plans { get; } = [.. Enumerable.Range(0, StallPlan.All.Count)];
+    public static TheoryData<int> Plans { get; } =
+        [.. Enumerable.Range(0, StallPlan.All.Count).Where(plan => StallPlan.All[plan] != StallPlan.Worst)];
 
     [Fact]
     [Trait("Category", "Slow")]

@@ -48,7 +48,7 @@ public sealed class WitnessCheckerTests
     }
 
     [Fact]
-    public void What_fits_the_order_is_accepted()
+    public void A_history_that_fits_the_order_is_accepted()
     {
         Assert.Null(Problem([PutA, PutB], Entry(PutA, 0, 1, Nothing), Entry(Get1, 2, 3, FoundA),
             Entry(PutB, 4, 5, FoundA),
@@ -96,7 +96,7 @@ public sealed class WitnessCheckerTests
     /// The file workload reaches what it is meant to reach: most operations work, and in many ways they do not.
     /// </summary>
     [Fact]
-    [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
     public void The_file_workload_meets_successes_and_errors()
     {
         var statuses = new Dictionary<(FileOp, bool), int>();
