@@ -48,10 +48,13 @@ internal sealed class ReplicaMode(Quorums quorums)
     /// <summary>An operator has vouched that no quorum is left (Replica.VoteAnyway).</summary>
     public bool IsForced { get; private set; }
 
+    /// <summary>A recovery has found no estimate, and the replica takes part until it tries again.</summary>
+    public bool IsEstimationPaused { get; private set; }
+
     public bool IsVoting => Voting == VotingMode.Voting;
     public bool IsBlank => Voting == VotingMode.Blank;
     public bool IsAfterColdRestart => ColdRestart != ColdRestart.None;
-    public bool IsEstimating => Recovery == RecoveryPhase.Estimation;
+    public bool IsEstimating => Recovery == RecoveryPhase.Estimation && !IsEstimationPaused;
     public bool IsProvisional => Provisional.Value > 0;
 
     /// <summary>
@@ -80,6 +83,10 @@ internal sealed class ReplicaMode(Quorums quorums)
     public void Enter(ColdRestart phase) => ColdRestart = phase;
 
     public void Enter(RecoveryPhase phase) => Recovery = phase;
+
+    public void PauseEstimation() => IsEstimationPaused = true;
+
+    public void ResumeEstimation() => IsEstimationPaused = false;
 
     public void SetProvisional(SeqNum checkpoint) => Provisional = checkpoint;
 

@@ -15,9 +15,13 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
 {
     private const long RetryMicros = 100_000;
 
+    /// <summary>How long an estimation is tried, and how long the replica then takes part without one.</summary>
+    private const long EstimationMicros = 4_000_000, PauseMicros = 10_000_000;
+
     private readonly RecoveryReplies _replies = new(core.N);
     private RecoveryReport _report;
     private long _phaseStartMicros;
+    private long _estimatingSinceMicros;
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
@@ -41,7 +45,22 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
             _report = _report with { ViewBefore = core.View.Current };
             _phaseStartMicros = core.NowMicros;
             core.Keys.DistrustClientKeys();
-            queries.Start();
+            Estimate();
+        }
+    }
+
+    /// <summary>
+    /// After a power failure the answers may give no estimate until the replicas have converged, for which the others
+    /// may need this one. So it takes part for a while, as if its recovery began later.
+    /// </summary>
+    public void PauseIfStalled(StableEstimate others)
+    {
+        if (others.WithDisks >= core.Quorums.RestOfQuorum
+            && core.NowMicros - _estimatingSinceMicros >= EstimationMicros)
+        {
+            queries.Stop();
+            core.Mode.PauseEstimation();
+            DeadlineMicros = core.NowMicros + PauseMicros;
         }
     }
 
@@ -82,6 +101,10 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
 
     public void Tick()
     {
+        if (core.Mode.IsEstimationPaused && core.NowMicros >= DeadlineMicros)
+        {
+            Estimate();
+        }
         if (Phase == RecoveryPhase.Request && request.Executed is { } own)
         {
             Collect(core.Id, new SeqNum(own.Seq), core.View.Current);
@@ -95,6 +118,15 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
         {
             Complete();
         }
+    }
+
+    /// <summary>Earlier answers are void: this replica may have voted since.</summary>
+    private void Estimate()
+    {
+        core.Mode.ResumeEstimation();
+        _estimatingSinceMicros = core.NowMicros;
+        DeadlineMicros = long.MaxValue;
+        queries.Start();
     }
 
     /// <returns>How long the previous phase took.</returns>

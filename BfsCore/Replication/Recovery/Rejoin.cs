@@ -87,6 +87,10 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
                 OnBoundFound(SeqNum.Max(checkpoint, core.Marks.Low) + core.Config.LogSize);
             }
         }
+        else if (core.Mode.IsVoting)
+        {
+            recovery.PauseIfStalled(others);
+        }
     }
 
     /// <summary>

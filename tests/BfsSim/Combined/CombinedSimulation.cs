@@ -149,7 +149,7 @@ internal sealed class CombinedSimulation : ISimulation
         {
             Files = options.Files || _hasHolders || _hasBulk || _enabled.HasSnapshots,
             Tolerates = _isCrashOnly ? FaultModel.Crashes : FaultModel.Byzantine,
-            Replicas = _isCrashOnly ? _random.Choose(3, 3, 5) : _random.PerMille(60) ? 7 : 4,
+            Replicas = _isCrashOnly ? _random.Choose(3, 3, 5) : DrawByzantineReplicas(),
             Clients = clients,
             FaultyClients = _enabled.Has(Feature.LyingClient) ? 1 : 0,
             SlotsPerClient = slots,
@@ -179,6 +179,8 @@ internal sealed class CombinedSimulation : ISimulation
             HealMicros = micros,
         };
     }
+
+    private int DrawByzantineReplicas() => _random.PerMille(60) ? 7 : 4;
 
     /// <summary>Only large operations fill a link, and only with several slots does a client hold any back.</summary>
     private static SimOptions WithLargeValues(SimOptions options) =>

@@ -51,7 +51,7 @@ public sealed class PromiseCheckerTests
     }
 
     [Fact]
-    public void A_loss_reported_without_a_loss_is_a_violation()
+    public void A_falsely_reported_loss_is_a_violation()
     {
         LedgerEntry first = Complete(_ledger.Root);
         _checker.AllowUndoing();
