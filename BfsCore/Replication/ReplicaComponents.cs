@@ -80,7 +80,8 @@ internal sealed class ReplicaComponents
         var statements = new ReservationStatements(core.N, id, core.Quorums, core.Outbox, Reservations, systemRequests);
         MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries, Reservations,
             statements);
-        Confirmation = new(core, machine, Members, pending, disk, Durable, Versions);
+        var rollCall = new RollCall(id, core.N);
+        Confirmation = new(core, machine, Members, pending, disk, Durable, Versions, rollCall);
         var system = new SystemOperations(core.Inbox, machine,
             [Recoveries, Space, MemberChanges, statements, Versions]);
 
@@ -150,7 +151,7 @@ internal sealed class ReplicaComponents
         var request = new OwnRecoveryRequest(id, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
         LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor);
-        var forced = new ForcedRejoin(core.N, id, core.Clock, core.Mode, machine, retained, CatchUp);
+        var forced = new ForcedRejoin(core.Clock, core.Mode, machine, retained, CatchUp, rollCall);
         Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced, rejoinRule);
 
         // Restart

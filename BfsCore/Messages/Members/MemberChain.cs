@@ -109,6 +109,17 @@ internal sealed class MemberChain(ClusterConfig members)
         }
     }
 
+    /// <summary>The changes of the longest authorized chain that are not followed yet, the last one first.</summary>
+    public List<MemberChange> Unfollowed()
+    {
+        var changes = new List<MemberChange>();
+        for (ChainLink link = _tree.Head; !link.IsFollowed; link = link.Parent!)
+        {
+            changes.Add(link.Change!);
+        }
+        return changes;
+    }
+
     /// <summary>Takes the longest authorized chain as confirmed, on the word of an operator.</summary>
     public void TrustHead()
     {

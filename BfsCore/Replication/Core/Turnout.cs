@@ -3,7 +3,9 @@ namespace BfsCore.Replication;
 /// <summary>Which backups are known to vote. A primary needs all of them to replace a proposal that is final.</summary>
 internal sealed class Turnout(ReplicaId id, int n)
 {
-    private readonly long[] _presentUntilMicros = [.. Enumerable.Repeat(long.MinValue, n)];
+    private const long Absent = long.MinValue;
+
+    private readonly long[] _presentUntilMicros = [.. Enumerable.Repeat(Absent, n)];
     private readonly SeqNum[] _lastVoted = new SeqNum[n];
 
     public void NoteVote(ReplicaId backup, SeqNum seq, long nowMicros)
@@ -15,11 +17,14 @@ internal sealed class Turnout(ReplicaId id, int n)
     /// <summary>An idle backup has nothing to vote for, so it counts until its next status is due.</summary>
     public void NoteStatus(ReplicaId backup, SeqNum lastProposed, long nextStatusMicros)
     {
-        if (_lastVoted[backup.Value] == lastProposed)
+        if (_lastVoted[backup.Value] == lastProposed && _presentUntilMicros[backup.Value] != Absent)
         {
             Extend(backup, nextStatusMicros);
         }
     }
+
+    /// <summary>A non-voting backup sends its status too.</summary>
+    public void NoteNonVoting(ReplicaId backup) => _presentUntilMicros[backup.Value] = Absent;
 
     /// <summary>Whether every other replica has been present since the given time.</summary>
     public bool IsFullSince(long micros)

@@ -32,6 +32,12 @@ internal sealed class AgreedTime(Peers peers)
             && (_mostAhead is null || timeNanos <= Math.Max(Latest(now), Oldest(now, parts: 4)));
 
     /// <summary>
+    /// Whether a time lags as it does after the clocks were set forward. Replicas whose clocks differ then disagree on
+    /// what is acceptable, but no such time is a jump of more than half the skew.
+    /// </summary>
+    public bool Lags(long timeNanos, in Instant now) => timeNanos <= Oldest(now, parts: 2);
+
+    /// <summary>
     /// Records an accepted proposal. Agreed time that has stalled must not jump afterwards, so the bound falls with it;
     /// but gradually, since a retransmitted old batch says nothing about the primary's clock. A time that other
     /// replicas vouch for is adopted even if it exceeds the bound.

@@ -240,14 +240,18 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     }
 
     /// <summary>
-    /// The proposed time must agree with this replica's clocks (§5.4, pitfall 11). A batch with f+1 votes, the
-    /// primary's among them, satisfied a correct replica when it was new, and may be older by now. Where no replica
-    /// lies, the primary's clock still needs one backup's vote.
+    /// The proposed time must agree with this replica's clocks (§5.4, pitfall 11). A batch with f+1 votes satisfied a
+    /// correct replica when it was new, and may be older by now. The primary counts among them only for a time that
+    /// lags: it can make one backup lenient, by leaving it out for a while.
     /// </summary>
-    private bool IsTimeAcceptable(LogEntry entry, in PrePrepare prePrepare) =>
-        time.IsAcceptable(prePrepare.TimeNanos, core.Clock.Now)
-        || entry.Prepares.Count(prePrepare.Digest) >= Math.Max(1, core.Quorums.RestOfWeak)
-        || entry.Commits.Count(prePrepare.Digest) >= core.Quorums.Weak;
+    private bool IsTimeAcceptable(LogEntry entry, in PrePrepare prePrepare)
+    {
+        bool lags = time.Lags(prePrepare.TimeNanos, core.Clock.Now);
+        int prepares = lags ? Math.Max(1, core.Quorums.RestOfWeak) : core.Quorums.Weak;
+        return time.IsAcceptable(prePrepare.TimeNanos, core.Clock.Now)
+            || entry.Prepares.Count(prePrepare.Digest) >= prepares
+            || entry.Commits.Count(prePrepare.Digest) >= core.Quorums.Weak;
+    }
 
     /// <summary>
     /// A replica that catches up also refuses times of correct clocks: those of retransmitted proposals, and current

@@ -4,8 +4,8 @@ namespace BfsCore.Replication;
 /// An operator has told a non-voting replica to vote anyway. It first listens, and learns whatever any other replica
 /// has committed, until nothing new has come for a while.
 /// </summary>
-internal sealed class ForcedRejoin(int n, ReplicaId id, ReplicaClock clock, ReplicaMode mode, StateMachine machine,
-    RetainedBatches retained, CatchUp catchUp)
+internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMachine machine,
+    RetainedBatches retained, CatchUp catchUp, RollCall rollCall)
 {
     private const long QuietMicros = 2_000_000;
 
@@ -14,8 +14,7 @@ internal sealed class ForcedRejoin(int n, ReplicaId id, ReplicaClock clock, Repl
 
     private (SeqNum Committed, long Micros) _lastProgress;
 
-    /// <summary>The replicas that have sent their status, and those that are ahead; one bit each.</summary>
-    private ulong _heard;
+    /// <summary>The replicas that are ahead; one bit each.</summary>
     private ulong _ahead;
 
     /// <summary>
@@ -28,6 +27,7 @@ internal sealed class ForcedRejoin(int n, ReplicaId id, ReplicaClock clock, Repl
         // What it has retained may be all that is left.
         catchUp.ExecuteLogged(retained, retained.Last);
         _lastProgress = (machine.LastCommitted, clock.Micros);
+        rollCall.Start(clock.Micros);
     }
 
     public void NoteStatus(ReplicaId replica, View view, SeqNum committed)
@@ -35,7 +35,7 @@ internal sealed class ForcedRejoin(int n, ReplicaId id, ReplicaClock clock, Repl
         if (mode.IsListening)
         {
             ulong bit = 1UL << replica.Value;
-            _heard |= bit;
+            rollCall.NoteStatus(replica);
             _ahead = committed > machine.LastCommitted ? _ahead | bit : _ahead & ~bit;
             // A liar must not use up the numbers of views.
             if (view > LatestView && view.Value <= Limits.MaxNumber / 2)
@@ -54,7 +54,7 @@ internal sealed class ForcedRejoin(int n, ReplicaId id, ReplicaClock clock, Repl
             _lastProgress = (machine.LastCommitted, clock.Micros);
             return false;
         }
-        bool absent = blank && (_heard | (1UL << id.Value)) != (1UL << n) - 1;
+        bool absent = blank && !rollCall.IsComplete;
         return clock.Micros - _lastProgress.Micros >= (absent ? QuietWithAbsentMicros : QuietMicros);
     }
 }

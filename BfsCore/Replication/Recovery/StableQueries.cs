@@ -108,6 +108,10 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
         int size = ReplyStable.Write(core.Outbox.Buffer, query.Nonce, checkpoint, prepared, core.View.Current, core.Id,
             core.Mode.MayHaveLostVotes, core.Mode.IsBlank);
         core.Outbox.Send(query.Replica, core.Outbox.Buffer.AsSpan(0, size), ReplyStable.HeaderBytes);
+        if (query.Silent)
+        {
+            core.Turnout.NoteNonVoting(query.Replica);
+        }
         if (query.Silent && !core.Mode.MayHaveLostVotes && machine.LastExecuted.Value > 0)
         {
             HelpToRejoin(query.Replica);

@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// host's files. Also applies the chain of changes that other replicas confirm.
 /// </summary>
 internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine, Members members,
-    PendingRequests pending, DiskProgress disk, DurableReplies durable, VersionOperation versions)
+    PendingRequests pending, DiskProgress disk, DurableReplies durable, VersionOperation versions, RollCall rollCall)
 {
     private readonly MemberFollower _follower = new(core.Id, core.Config, core.Keys, core.Outbox,
         new AddressTrial(core.Id, core.Peers, core.Ports.Network, core.Agenda));
@@ -61,7 +61,7 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     public void OnAnswer(in MemberMessage answer)
     {
         bool seeksSurvivor = core.Mode.IsListening && core.Mode.IsBlank;
-        IReadOnlyList<MemberChange> chain = _follower.Hear(answer, needsVouching: !seeksSurvivor, core.NowMicros);
+        IReadOnlyList<MemberChange> chain = _follower.Hear(answer, seeksSurvivor ? rollCall : null, core.NowMicros);
         if (chain.Zip(members.InForce.Changes).Any(pair => pair.First.Digest != pair.Second.Digest))
         {
             _follower.Reset(core.Peers.Applied);

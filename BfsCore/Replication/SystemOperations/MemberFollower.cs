@@ -43,13 +43,13 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     }
 
     /// <summary>Handles a MEMBER message that claims to be from a replica.</summary>
-    /// <param name="needsVouching">False after --vote: the only survivor may be an unknown successor.</param>
+    /// <param name="rollCall">After --vote, when the only survivor may be an unknown successor.</param>
     /// <returns>The whole chain, if more of it is now confirmed; otherwise empty.</returns>
-    public IReadOnlyList<MemberChange> Hear(in MemberMessage message, bool needsVouching, long nowMicros)
+    public IReadOnlyList<MemberChange> Hear(in MemberMessage message, RollCall? rollCall, long nowMicros)
     {
         _announcer.Hear(message);
         Chain.Hear(message, isAuthentic: keys.VerifyFrom(message.Replica, message.Header, message.Mac), nowMicros);
-        if (!needsVouching)
+        if (rollCall?.MayExplainSilence(Chain.Unfollowed(), nowMicros) == true)
         {
             Chain.TrustHead();
         }

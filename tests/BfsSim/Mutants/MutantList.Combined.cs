@@ -26,7 +26,7 @@ public static partial class MutantList
         },
         new("replica-chain", "a replica that missed replacements follows the signed chain", "membership.md, Members",
             Engine("SystemOperations/MemberConfirmation"),
-            "_follower.Hear(answer, needsVouching: !seeksSurvivor, core.NowMicros)", "[]")
+            "_follower.Hear(answer, seeksSurvivor ? rollCall : null, core.NowMicros)", "[]")
         {
             Stops = true,
         },

@@ -30,8 +30,9 @@ public sealed class StalledEstimationTests
         a.Pass(50_000);
         Assert.Equal(0, a.Replicas[1].LastCommitted.Value % Period);
         a.FailPower(0, 3);
-        a.Cluster.Filter = (_, _, _) => true;
-        a.Cluster.Restart(recovering, recover: true);
+        // Replica 2 would prepare the batch if replica 1 passed its proposal on.
+        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.PrePrepare || BitConverter.ToInt64(m, 8) > 0;
+        a.Restart(recovering, recover: true);
         a.Boot(3);
         Assert.True(a.Add(kind: RequestKind.Durable) is not null, a.ToString());
         a.Pass(20 * Second);

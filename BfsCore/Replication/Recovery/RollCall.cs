@@ -1,0 +1,30 @@
+namespace BfsCore.Replication;
+
+/// <summary>Which replicas have sent their status to one that was told to vote.</summary>
+internal sealed class RollCall(ReplicaId self, int n)
+{
+    /// <summary>
+    /// How long a replica may be silent before it is looked for among the unconfirmed member changes.
+    /// </summary>
+    private const long PatienceMicros = 10_000_000;
+
+    private ulong _heard = 1UL << self.Value;
+    private long _startMicros;
+
+    public bool IsComplete => _heard == (1UL << n) - 1;
+
+    public void Start(long nowMicros) => _startMicros = nowMicros;
+
+    public void NoteStatus(ReplicaId replica) => _heard |= 1UL << replica.Value;
+
+    /// <summary>
+    /// Whether changes that nobody vouches for may lead to a survivor. Anybody can present signed changes that were
+    /// never executed, so they must concern a silent replica, and retire none that has answered.
+    /// </summary>
+    public bool MayExplainSilence(IReadOnlyList<MemberChange> changes, long nowMicros) =>
+        nowMicros - _startMicros >= PatienceMicros
+        && changes.Any(change => (change.IsOfReplica || change.Kind == ChangeKind.Address) && !HasAnswered(change))
+        && !changes.Any(change => change.IsOfReplica && HasAnswered(change));
+
+    private bool HasAnswered(MemberChange change) => (_heard & (1UL << change.Principal)) != 0;
+}
