@@ -26,6 +26,7 @@ public sealed class StalledEstimationTests
             a.Pass(100_000);
         }
         a.Cluster.Filter = (to, _, m) => to != 2 && Tag(m) != MessageTag.Checkpoint;
+        a.Cluster.Logs[3].SyncWanted = _ => { };
         a.Add(client: 1);
         a.Pass(50_000);
         Assert.Equal(0, a.Replicas[1].LastCommitted.Value % Period);
