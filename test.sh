@@ -45,6 +45,7 @@ install_tools() {
   need python3 python3
   need nft nftables
   need spin spin
+  [ "$(id -u)" != 0 ] || need nft nftables
   need xz xz-utils
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2
