@@ -53,7 +53,7 @@ public sealed class AgreedChangeTests : IDisposable
     }
 
     [Fact]
-    public void After_a_hand_over_it_takes_the_new_threshold_also_from_a_liar()
+    public void A_hand_over_applies_the_new_threshold_also_to_a_liars_change()
     {
         Make(s_handOver);
         MemberChange revocation = AdministeredCluster.Revocation(0);

@@ -103,7 +103,7 @@ public sealed class AuthorityTests
     }
 
     [Fact]
-    public void Nobody_joins_with_a_key_that_it_lacks()
+    public void A_member_cannot_join_with_a_key_that_it_lacks()
     {
         foreach (int[] keys in (int[][])[[Invited], [Invited, Invited], [Invited, Thief]])
         {

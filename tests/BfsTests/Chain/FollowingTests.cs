@@ -141,6 +141,7 @@ public sealed class FollowingTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Junk_takes_bounded_memory_and_is_no_progress()
     {
         ClusterConfig invited = s_founding.Make(s_handOver, Ann).Make(Invitation(), Bob);

@@ -32,7 +32,10 @@ public sealed class StateCollectionsTests : IDisposable
             string name = Encoding.Latin1.GetString(key);
             if (random.Next(10) < (shrinks ? 8 : 3))
             {
-                name = shrinks && model.Count > 0 ? model.Keys.ElementAt(random.Next(model.Count)) : name;
+                if (shrinks && model.Count > 0)
+                {
+                    name = model.Keys.ElementAt(random.Next(model.Count));
+                }
                 Assert.Equal(model.Remove(name), tested.Remove(Encoding.Latin1.GetBytes(name)));
             }
             else
@@ -110,7 +113,7 @@ public sealed class StateCollectionsTests : IDisposable
     }
 
     [Fact]
-    public void What_does_not_fit_changes_nothing()
+    public void An_entry_that_does_not_fit_changes_nothing()
     {
         StateDictionary tested = Open().Dictionary("tested");
         Assert.False(tested.TrySet(new byte[StateDictionary.MaxKeyBytes + 1], [1]));

@@ -63,8 +63,11 @@ public sealed class EvidenceTests : IDisposable
         Func<int, int, byte[], bool> lie = _cluster.Filter;
         _cluster.Filter = (to, from, m) =>
         {
-            report = to == 1 && Is(m, MessageTag.Report) ? m : report;
-            return !Is(m, MessageTag.Report) && lie(to, from, m);
+            if (to == 1 && m.Is(MessageTag.Report))
+            {
+                report = m;
+            }
+            return !m.Is(MessageTag.Report) && lie(to, from, m);
         };
         Invoke(1);
         for (int i = 0; i < report.Length; i++)
@@ -141,7 +144,7 @@ public sealed class EvidenceTests : IDisposable
     [Fact]
     public void A_replica_replies_in_the_name_of_no_view_that_it_has_not_entered()
     {
-        _cluster.Filter = (to, _, m) => to != 3 || !Is(m, MessageTag.NewView);
+        _cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.NewView);
         _cluster.Replicas.ForEach(r => r.LeaveView());
         _cluster.Pass(10_000);
         var views = new SortedDictionary<int, long>();
@@ -151,7 +154,7 @@ public sealed class EvidenceTests : IDisposable
             {
                 views[from] = reply.View.Value;
             }
-            return to != 3 || !Is(m, MessageTag.NewView);
+            return to != 3 || !m.Is(MessageTag.NewView);
         };
         Invoke(1, readOnly: true);
 
@@ -274,8 +277,11 @@ public sealed class EvidenceTests : IDisposable
         byte[] proposal = [];
         _cluster.Filter = (to, _, m) =>
         {
-            proposal = Is(m, MessageTag.PrePrepare) ? [.. m] : proposal;
-            return !Is(m, MessageTag.PrePrepare) || to == 1;
+            if (m.Is(MessageTag.PrePrepare))
+            {
+                proposal = [.. m];
+            }
+            return !m.Is(MessageTag.PrePrepare) || to == 1;
         };
         _cluster.Invoke(s_add);
         Assert.True(PrePrepare.TryParse(proposal, _cluster.Config.Format, out PrePrepare first));
@@ -303,11 +309,11 @@ public sealed class EvidenceTests : IDisposable
     public void A_reply_in_the_first_view_is_not_compared_with_those_after_a_power_failure()
     {
         long tag = _cluster.Results[0].NextTag;
-        _cluster.Filter = (_, from, m) => from == 3 || !Is(m, MessageTag.Reply);
+        _cluster.Filter = (_, from, m) => from == 3 || !m.Is(MessageTag.Reply);
         Assert.Null(_cluster.Invoke(s_add));
         _cluster.Ended.UnionWith([0, 1, 2, 3]);
         _cluster.Pass(3 * Second, Second / 4);
-        _cluster.Filter = (_, from, m) => from != 3 || !Is(m, MessageTag.Reply);
+        _cluster.Filter = (_, from, m) => from != 3 || !m.Is(MessageTag.Reply);
         for (int i = 0; i < 4; i++)
         {
             // A replica that remembered the client's key would make it change keys, and forget the reply.
@@ -370,8 +376,6 @@ public sealed class EvidenceTests : IDisposable
         _cluster.Pass(Second);
         Assert.All(_cluster.Replicas, r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
     }
-
-    private static bool Is(byte[] message, MessageTag tag) => message[0] == (byte)tag;
 
     private void Invoke(int times, bool readOnly = false)
     {

@@ -104,7 +104,7 @@ public sealed class AbsentMemberTests : IDisposable
     [Fact]
     public void One_liar_cannot_pass_off_a_change_that_was_signed_in_vain()
     {
-        Wire.Filter = (_, _, message) => Tag(message) != MessageTag.Member;
+        Wire.Filter = (_, _, message) => !message.Is(MessageTag.Member);
         MemberChange vain = _cluster.Make(Replacement(0, InMemoryCluster.NewKeyPair()));
         _cluster.Changes.Clear();
         Wire.Filter = (_, _, _) => true;
@@ -210,7 +210,7 @@ public sealed class AbsentMemberTests : IDisposable
         public void SendToClient(ClientId to, ReadOnlySpan<byte> message)
         {
             _toClient.Add(message.ToArray());
-            Replies += Tag(_toClient[^1]) == MessageTag.Reply ? 1 : 0;
+            Replies += _toClient[^1].Tag() == MessageTag.Reply ? 1 : 0;
         }
 
         void INetwork.Answer(SourceAddress to, ReadOnlySpan<byte> message) => _toClient.Add(message.ToArray());

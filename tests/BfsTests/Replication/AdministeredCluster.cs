@@ -66,8 +66,6 @@ internal sealed class AdministeredCluster : IDisposable
     /// <summary>How often each client was told that operations were lost.</summary>
     public int[] Losses { get; } = new int[3];
 
-    public static MessageTag Tag(byte[] message) => (MessageTag)message[0];
-
     public static MemberChange Revocation(int client) =>
         new() { Number = 0, Principal = Limits.FirstClientId + client };
 

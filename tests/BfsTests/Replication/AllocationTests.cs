@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Crypto;
 using BfsCore.Replication;
 using BfsCore.State;
 
@@ -12,24 +11,31 @@ public sealed class AllocationTests
 {
     private const int Requests = 10_000;
 
+    /// <summary>The cluster is warm after so many requests without allocation: they reuse every log entry.</summary>
+    private const int Round = 1_000;
+
     [Theory]
     [InlineData(0, 0, false)]
-    [InlineData(4000, 0, false)]
-    [InlineData(9000, 9000, false)]
+    [InlineData(4000, 0, false, Traits = ["Category", "Slow"])]
+    [InlineData(9000, 9000, false, Traits = ["Category", "Slow"])]
     [InlineData(0, 0, true)]
     [InlineData(0, 9000, true)]
-    public void Nothing_is_allocated_over_10000_requests(int operationBytes, int resultBytes, bool readOnly)
+    public void A_warm_cluster_allocates_nothing_over_10000_requests(int operationBytes, int resultBytes, bool readOnly)
     {
         using var cluster = new PooledCluster();
         byte[] operation = new byte[3 + operationBytes];
         operation[0] = (byte)(readOnly ? 'r' : 'a');
         BinaryPrimitives.WriteUInt16LittleEndian(operation.AsSpan(1), (ushort)resultBytes);
-        cluster.Run(operation, readOnly, Requests);
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        cluster.Run(operation, readOnly, Requests);
-        long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
-        Assert.Equal(2 * Requests, cluster.Completed);
-        Assert.Equal(0, allocated);
+        int warmUp = 0;
+        do
+        {
+            warmUp += Round;
+        }
+        while (cluster.Run(operation, readOnly, Round) > 0 && warmUp < Requests);
+
+        long allocated = cluster.Run(operation, readOnly, Requests);
+
+        Assert.Equal((warmUp + Requests, 0L), (cluster.Completed, allocated));
     }
 
     /// <summary>
@@ -37,6 +43,7 @@ public sealed class AllocationTests
     /// </summary>
     private sealed class PooledCluster : IClientHandler, IDisposable
     {
+        private readonly InMemoryCluster _keys = new(clients: 1, realKeys: true);
         private readonly Ring _ring = new();
         private readonly List<PagedState> _pages = [];
         private readonly Replica[] _replicas;
@@ -45,25 +52,17 @@ public sealed class AllocationTests
 
         public PooledCluster()
         {
-            using InMemoryCluster template = new(clients: 1);
-            ClusterConfig config = template.Config;
-            var keys = Enumerable.Range(0, 5).Select(_ => InMemoryCluster.NewKeyPair()).ToArray();
-            config = config with
-            {
-                Replicas = [.. config.Replicas.Select((r, i) => r with { PublicKey = PublicKeys.ToPoint(keys[i].Q) })],
-                Clients = [config.Clients[0] with { PublicKey = PublicKeys.ToPoint(keys[4].Q) }],
-            };
+            ClusterConfig config = _keys.Config;
             _replicas = new Replica[4];
             for (int i = 0; i < 4; i++)
             {
                 var pages = new PagedState(Replica.StateBytes(config));
                 _pages.Add(pages);
                 _replicas[i] = new Replica(new ReplicaId(i), config, pages, new EchoService(), new Port(_ring, i),
-                    new TestEntropy((ulong)i), new KeyExchange(config, new KeySigner(keys[i], () => 1)),
-                    new MemoryStore(), new ForgetfulVoteLog());
+                    new TestEntropy((ulong)i), _keys.KeysOf(i), new MemoryStore(), new ForgetfulVoteLog());
             }
             _client = new BftClient(config.Clients[0].Id, config, new Port(_ring, 4), new TestEntropy(9),
-                new KeyExchange(config, new KeySigner(keys[4], () => 1)), this);
+                _keys.ExchangeOf(0), this);
             Array.ForEach(_replicas, r => r.Start(Now));
             _client.Start(Now);
             Drain();
@@ -73,14 +72,17 @@ public sealed class AllocationTests
 
         private Instant Now => new(_now, 1_700_000_000_000_000_000 + (_now * 1000));
 
-        public void Run(byte[] operation, bool readOnly, int count)
+        /// <returns>The bytes that were allocated.</returns>
+        public long Run(byte[] operation, bool readOnly, int count)
         {
+            long before = GC.GetAllocatedBytesForCurrentThread();
             for (int i = 0; i < count; i++)
             {
                 _now += 10;
                 _client.TryInvoke(operation, readOnly, i);
                 Drain();
             }
+            return GC.GetAllocatedBytesForCurrentThread() - before;
         }
 
         void IClientHandler.Completed(long tag, ReadOnlySpan<byte> result) => Completed++;
@@ -109,7 +111,11 @@ public sealed class AllocationTests
             while (!_ring.Empty);
         }
 
-        public void Dispose() => _pages.ForEach(p => p.Dispose());
+        public void Dispose()
+        {
+            _pages.ForEach(p => p.Dispose());
+            _keys.Dispose();
+        }
     }
 
     private sealed class Ring

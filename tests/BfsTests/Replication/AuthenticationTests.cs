@@ -11,9 +11,6 @@ public sealed class AuthenticationTests
 {
     private static readonly byte[] Add = [(byte)'a', 0, 0];
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     private static void BreakClientTag(byte[] message, int requestAt, int requestBytes, int replica) =>
         message[requestAt + requestBytes - ((4 - replica) * 8)] ^= 1;
 
@@ -53,7 +50,7 @@ public sealed class AuthenticationTests
     [Fact]
     public void A_client_does_not_change_its_key_all_the_time()
     {
-        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        using InMemoryCluster cluster = new InMemoryCluster(realKeys: true).Start();
         RawClient client = new(cluster, 1);
         long Refused() => cluster.Replicas[2].Counters.Dropped(DropReason.StaleKey);
         for (int i = 0; i < 20; i++)
@@ -68,12 +65,12 @@ public sealed class AuthenticationTests
     }
 
     [Fact]
-    public void Condition_1_and_2_a_request_with_one_wrong_mac_is_prepared_after_f_others()
+    public void A_request_with_one_wrong_mac_is_prepared_after_f_others_have_prepared_it()
     {
-        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        using InMemoryCluster cluster = new InMemoryCluster(realKeys: true).Start();
         cluster.Filter = (to, from, m) =>
         {
-            if (IsTag(m, MessageTag.Request) && from >= Limits.FirstClientId)
+            if (m.Is(MessageTag.Request) && from >= Limits.FirstClientId)
             {
                 BreakClientTag(m, 0, m.Length, replica: 2);
             }
@@ -84,13 +81,13 @@ public sealed class AuthenticationTests
     }
 
     [Fact]
-    public void Too_few_right_macs_are_not_prepared_until_the_client_sends_right_ones()
+    public void A_request_with_too_few_right_macs_is_not_prepared_until_it_is_sent_with_right_ones()
     {
-        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        using InMemoryCluster cluster = new InMemoryCluster(realKeys: true).Start();
         bool attack = true;
         cluster.Filter = (to, from, m) =>
         {
-            if (attack && IsTag(m, MessageTag.Request) && from >= Limits.FirstClientId)
+            if (attack && m.Is(MessageTag.Request) && from >= Limits.FirstClientId)
             {
                 for (int replica = 1; replica < 4; replica++)
                 {
@@ -110,7 +107,7 @@ public sealed class AuthenticationTests
     [Fact]
     public void A_message_with_a_wrong_mac_changes_nothing()
     {
-        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        using InMemoryCluster cluster = new InMemoryCluster(realKeys: true).Start();
         cluster.Filter = (to, from, m) =>
         {
             if (to == 2 && from < 4)
@@ -127,9 +124,9 @@ public sealed class AuthenticationTests
     [Fact]
     public void A_lost_NEW_KEY_is_asked_for_again()
     {
-        using InMemoryCluster cluster = new();
+        using InMemoryCluster cluster = new(realKeys: true);
         int lost = 0;
-        cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.NewKey) || ++lost > 18;
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.NewKey) || ++lost > 18;
         cluster.Start();
         Assert.Null(cluster.Invoke(Add));
         cluster.Pass(10_000_000);
@@ -140,7 +137,7 @@ public sealed class AuthenticationTests
     [Fact]
     public void A_batch_with_a_far_away_time_is_refused()
     {
-        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        using InMemoryCluster cluster = new InMemoryCluster(realKeys: true).Start();
         Instant now = cluster.Now;
         cluster.Replicas[0].Tick(now with { WallNanos = now.WallNanos + 3_600_000_000_000 });
         cluster.Filter = (to, from, _) => true;
@@ -148,7 +145,7 @@ public sealed class AuthenticationTests
         byte[]? request = null;
         cluster.Filter = (to, _, m) =>
         {
-            if (to == 0 && IsTag(m, MessageTag.Request))
+            if (to == 0 && m.Is(MessageTag.Request))
             {
                 request = m;
                 return false;

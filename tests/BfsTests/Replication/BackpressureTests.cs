@@ -72,7 +72,7 @@ public sealed class BackpressureTests
         using var writing = new WritingCluster(version: 7);
         writing.Tamper = (_, _, bytes) =>
         {
-            Assert.False(Is(bytes, MessageTag.Credit));
+            Assert.False(bytes.Is(MessageTag.Credit));
             return true;
         };
         writing.Machines.ForEach(m => m.BeginSave(16_000_000, unsavedUnits: 400));
@@ -185,7 +185,7 @@ public sealed class BackpressureTests
         int starved = writing.Cluster.Config.Clients[1].Id.Value;
         writing.Machines.ForEach(m => m.ProcessorMicros = 40_000);
         writing.Tamper = (to, from, bytes) =>
-            to != 0 || !(Is(bytes, MessageTag.Relay) || (from == starved && Is(bytes, MessageTag.Request)));
+            to != 0 || !(bytes.Is(MessageTag.Relay) || (from == starved && bytes.Is(MessageTag.Request)));
         Assert.Null(writing.Cluster.Invoke([(byte)'a', .. new byte[WritingCluster.Unit]], client: 1));
         writing.Write(seconds: 10);
         Assert.Single(writing.Cluster.Results[1].Completed);
@@ -216,8 +216,6 @@ public sealed class BackpressureTests
         Assert.Contains(lost, writing.Cluster.Results[0].Completed.Keys);
         Assert.Equal(1, writing.Cluster.Clients[0].Retransmissions);
     }
-
-    private static bool Is(byte[] message, MessageTag tag) => message[0] == (byte)tag;
 
     /// <summary>The liar says that it is overdrawn.</summary>
     private static void Lie(WritingCluster writing, int liar, Func<int, bool> liesTo)

@@ -12,25 +12,11 @@ public sealed class BftPkTests
 
     private static long Value(byte[]? result) => BitConverter.ToInt64(Assert.IsType<byte[]>(result));
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     private static ClusterConfig Signed(ClusterConfig config) =>
         config with { Mode = ClusterMode.BftPk, KeyRefreshMillis = 0, WatchdogSeconds = 0 };
 
     private static InMemoryCluster NewCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int n = 4) =>
         new InMemoryCluster(c => Signed(adjust?.Invoke(c) ?? c), n).Start();
-
-    private static long Await(InMemoryCluster cluster, long maxMicros = 20_000_000)
-    {
-        long tag = cluster.Results[0].NextTag;
-        cluster.Invoke(Add);
-        for (long waited = 0; waited < maxMicros && !cluster.Results[0].Completed.ContainsKey(tag); waited += 20_000)
-        {
-            cluster.Pass(20_000);
-        }
-        return Value(cluster.Results[0].Completed.GetValueOrDefault(tag));
-    }
 
     [Fact]
     public void One_operation_takes_the_same_messages_as_with_macs_each_with_one_signature()
@@ -58,7 +44,7 @@ public sealed class BftPkTests
     [Theory]
     [InlineData(4)]
     [InlineData(7)]
-    public void Operations_reads_and_checkpoints(int n)
+    public void Signed_operations_reads_and_checkpoints_complete(int n)
     {
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 }, n);
         for (int i = 1; i <= 13; i++)
@@ -83,7 +69,7 @@ public sealed class BftPkTests
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 2, LogSize = 4, WindowSize = 2 });
         cluster.Filter = (_, from, m) =>
         {
-            if (from == (tag == MessageTag.PrePrepare ? 0 : 3) && IsTag(m, tag))
+            if (from == (tag == MessageTag.PrePrepare ? 0 : 3) && m.Is(tag))
             {
                 m[^1] ^= 1;
             }
@@ -91,7 +77,7 @@ public sealed class BftPkTests
         };
         for (int i = 1; i <= 5; i++)
         {
-            Assert.Equal(i, Await(cluster));
+            Assert.Equal(i, cluster.Add());
         }
         cluster.Pass(3_000_000);
         Assert.All(cluster.Replicas.Take(3), r =>
@@ -106,7 +92,7 @@ public sealed class BftPkTests
         using InMemoryCluster cluster = NewCluster();
         cluster.Filter = (_, from, m) =>
         {
-            if (from < 2 && IsTag(m, MessageTag.Reply))
+            if (from < 2 && m.Is(MessageTag.Reply))
             {
                 m[^1] ^= 1;
             }
@@ -121,7 +107,7 @@ public sealed class BftPkTests
         using InMemoryCluster cluster = NewCluster();
         cluster.Filter = (_, from, m) =>
         {
-            if (from >= Limits.FirstClientId && IsTag(m, MessageTag.Request))
+            if (from >= Limits.FirstClientId && m.Is(MessageTag.Request))
             {
                 m[^1] ^= 1;
             }
@@ -155,7 +141,7 @@ public sealed class BftPkTests
             }
             return true;
         };
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         Assert.All(cluster.Replicas.Skip(1), r => Assert.True(r.View.Value > 0));
     }
 
@@ -173,7 +159,7 @@ public sealed class BftPkTests
             dead = (int)(cluster.Replicas.Max(r => r.View.Value) % n);
             for (int i = 0; i < 5; i++)
             {
-                Assert.Equal(++value, Await(cluster, 60_000_000));
+                Assert.Equal(++value, cluster.Add(60_000_000));
             }
             dead = -1;
             cluster.Pass(6_000_000);
@@ -187,14 +173,14 @@ public sealed class BftPkTests
     public void A_view_change_needs_no_acknowledgments()
     {
         using InMemoryCluster cluster = NewCluster();
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         bool acknowledged = false;
         cluster.Filter = (to, from, m) =>
         {
-            acknowledged |= IsTag(m, MessageTag.ViewChangeAck);
+            acknowledged |= m.Is(MessageTag.ViewChangeAck);
             return to != 0 && from != 0;
         };
-        Assert.Equal(2, Await(cluster));
+        Assert.Equal(2, cluster.Add());
         Assert.False(acknowledged);
         Assert.All(cluster.Replicas.Skip(1), r =>
             Assert.Equal((1, true, 1L), (r.View.Value, r.ViewActive, r.Counters.ViewChanges)));
@@ -203,15 +189,15 @@ public sealed class BftPkTests
     /// <summary>A batch that prepared at replica 1 alone; nothing of it has committed anywhere.</summary>
     private static void PrepareAtOneAlone(InMemoryCluster cluster)
     {
-        Assert.Equal(1, Await(cluster));
-        cluster.Filter = (to, _, m) => !(IsTag(m, MessageTag.Prepare) && to != 1) && !IsTag(m, MessageTag.Commit);
+        Assert.Equal(1, cluster.Add());
+        cluster.Filter = (to, _, m) => !(m.Is(MessageTag.Prepare) && to != 1) && !m.Is(MessageTag.Commit);
         cluster.Invoke(Add);
         Assert.Equal(2, cluster.Replicas[1].LastExecuted.Value);
         Assert.Equal(1, cluster.Replicas[2].LastExecuted.Value);
     }
 
     [Fact]
-    public void What_prepared_somewhere_is_proposed_again()
+    public void A_batch_that_prepared_at_one_replica_is_proposed_again()
     {
         using InMemoryCluster cluster = NewCluster();
         PrepareAtOneAlone(cluster);
@@ -221,13 +207,13 @@ public sealed class BftPkTests
         cluster.Pass(10_000_000);
         Assert.All(cluster.Replicas.Skip(1), r => Assert.Equal(1, r.View.Value));
         Assert.Equal(2, Value(cluster.Results[0].Completed[2]));
-        Assert.Equal(3, Await(cluster));
+        Assert.Equal(3, cluster.Add());
         Assert.All(cluster.Replicas, r => Assert.Equal(0, r.Counters.Rollbacks));
         Assert.All(cluster.Replicas.Skip(1), r => Assert.Equal(3, r.Counters.RequestsExecuted));
     }
 
     [Fact]
-    public void What_prepared_is_proven_again_after_a_restart()
+    public void A_prepared_batch_is_proven_again_after_a_restart()
     {
         using InMemoryCluster cluster = NewCluster();
         PrepareAtOneAlone(cluster);
@@ -240,14 +226,14 @@ public sealed class BftPkTests
         Assert.All(cluster.Replicas.Skip(1), r =>
             Assert.Equal((1L, true, 2L), (r.View.Value, r.ViewActive, r.LastCommitted.Value)));
         cluster.Filter = (to, from, _) => to != 0 && from != 0;
-        Assert.Equal(3, Await(cluster));
+        Assert.Equal(3, cluster.Add());
     }
 
     /// <summary>
     /// The second certificate rests on a pre-prepare that the new view's primary signed with its NEW-VIEW.
     /// </summary>
     [Fact]
-    public void What_prepared_in_a_new_view_only_is_proven_too_also_after_a_restart()
+    public void A_batch_that_prepared_only_in_a_new_view_is_proven_also_after_a_restart()
     {
         using InMemoryCluster cluster = NewCluster();
         PrepareAtOneAlone(cluster);
@@ -258,8 +244,8 @@ public sealed class BftPkTests
             {
                 proven.Add(v.Prepared(v.PreparedCount - 1).View);
             }
-            return to != 0 && from != 0 && to < Limits.FirstClientId && !IsTag(m, MessageTag.Commit)
-                && !IsTag(m, MessageTag.Committed);
+            return to != 0 && from != 0 && to < Limits.FirstClientId && !m.Is(MessageTag.Commit)
+                && !m.Is(MessageTag.Committed);
         };
         cluster.Replicas[1].LeaveView();
         cluster.Replicas[2].LeaveView();
@@ -272,17 +258,17 @@ public sealed class BftPkTests
         cluster.Pass(100_000);
         Assert.Contains(new View(1), proven);
         cluster.Filter = (to, from, _) => to != 0 && from != 0;
-        Assert.Equal(3, Await(cluster));
+        Assert.Equal(3, cluster.Add());
         Assert.All(cluster.Replicas.Skip(1), r => Assert.Equal(0, r.Counters.Dropped(DropReason.BadCertificate)));
     }
 
     [Fact]
-    public void All_may_end_at_once_and_go_on_in_another_view()
+    public void A_cluster_restarts_at_once_and_continues_in_another_view()
     {
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 });
         for (int i = 1; i <= 6; i++)
         {
-            Assert.Equal(i, Await(cluster));
+            Assert.Equal(i, cluster.Add());
         }
         for (int i = 0; i < 4; i++)
         {
@@ -291,37 +277,37 @@ public sealed class BftPkTests
         cluster.Replicas[1].LeaveView();
         cluster.Replicas[2].LeaveView();
         cluster.Pass(3_000_000);
-        Assert.Equal(7, Await(cluster));
+        Assert.Equal(7, cluster.Add());
         Assert.All(cluster.Replicas, r => Assert.True(r.View.Value > 0 && r.ViewActive));
     }
 
     [Fact]
-    public void One_that_has_lost_everything_is_silent_and_then_takes_part_in_view_changes()
+    public void A_blank_replica_is_silent_and_then_takes_part_in_view_changes()
     {
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 2, LogSize = 4, WindowSize = 2 });
         int value = 0;
         while (value < 5)
         {
-            Assert.Equal(++value, Await(cluster));
+            Assert.Equal(++value, cluster.Add());
         }
         cluster.Logs[3] = new BfsSim.Nodes.MemoryVoteLog();
         cluster.Restart(3, silently: true);
         for (int i = 0; i < 12; i++)
         {
-            Assert.Equal(++value, Await(cluster));
+            Assert.Equal(++value, cluster.Add());
             cluster.Pass(500_000);
         }
         Assert.False(cluster.Replicas[3].IsSilent);
         cluster.Filter = (to, from, _) => to != 0 && from != 0;
-        Assert.Equal(++value, Await(cluster));
+        Assert.Equal(++value, cluster.Add());
     }
 
     [Fact]
     public void A_view_change_is_held_back_until_the_stable_checkpoint_can_be_proven()
     {
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 2, LogSize = 4, WindowSize = 2 });
-        Await(cluster);
-        Await(cluster);
+        cluster.Add();
+        cluster.Add();
         // Replica 3 starts from an image of checkpoint 2, without the log that has its certificate.
         var disk = new BfsSim.Nodes.SimDisk();
         disk.Save(cluster.Pages[3], new SeqNum(2));
@@ -330,8 +316,8 @@ public sealed class BftPkTests
         (bool hearsCheckpoints, int sent) = (false, 0);
         cluster.Filter = (to, from, m) =>
         {
-            sent += from == 3 && IsTag(m, MessageTag.ViewChange) ? 1 : 0;
-            return to != 3 || hearsCheckpoints || !IsTag(m, MessageTag.Checkpoint);
+            sent += from == 3 && m.Is(MessageTag.ViewChange) ? 1 : 0;
+            return to != 3 || hearsCheckpoints || !m.Is(MessageTag.Checkpoint);
         };
         cluster.Replicas[3].LeaveView();
         cluster.Pass(100_000);
@@ -344,12 +330,12 @@ public sealed class BftPkTests
     }
 
     [Fact]
-    public void One_that_was_told_something_else_takes_the_view_change_that_the_new_view_names()
+    public void A_replica_with_a_conflicting_view_change_takes_the_one_that_the_new_view_names()
     {
         using InMemoryCluster cluster = NewCluster();
         for (int i = 1; i <= 3; i++)
         {
-            Assert.Equal(i, Await(cluster));
+            Assert.Equal(i, cluster.Add());
         }
         int lies = 0;
         cluster.Filter = (to, from, m) =>
@@ -373,7 +359,7 @@ public sealed class BftPkTests
         cluster.Pass(200_000);
         Assert.True(lies > 0);
         Assert.All(cluster.Replicas.Skip(1), r => Assert.Equal((1L, true), (r.View.Value, r.ViewActive)));
-        Assert.Equal(4, Await(cluster));
+        Assert.Equal(4, cluster.Add());
     }
 
     [Fact]
@@ -460,7 +446,7 @@ public sealed class BftPkTests
     }
 
     [Fact]
-    public void What_only_recovery_needs_is_refused_in_the_configuration()
+    public void Recovery_settings_are_refused_in_the_configuration()
     {
         ClusterConfig config = NewConfig();
         Assert.Null(config.FirstProblem());

@@ -17,7 +17,7 @@ public sealed class BulkRequestTests
     [Theory]
     [InlineData(FaultModel.Byzantine)]
     [InlineData(FaultModel.Crashes)]
-    public void They_outlive_a_view_change_and_a_restart_of_a_replica_that_never_got_them(FaultModel model)
+    public void Bulk_requests_outlive_a_view_change_and_a_restart_of_a_replica_that_never_got_them(FaultModel model)
     {
         using InMemoryCluster cluster = NewCluster(c => c with { Tolerates = model },
             n: model == FaultModel.Crashes ? 3 : 4);
@@ -35,21 +35,17 @@ public sealed class BulkRequestTests
     }
 
     [Fact]
-    public void A_replica_that_clients_leave_out_gets_each_about_once()
+    public void A_replica_that_clients_leave_out_gets_each_request_about_once()
     {
         using InMemoryCluster cluster = NewCluster();
-        int copies = 0;
-        cluster.Filter = (to, from, message) =>
-        {
-            copies += message.Length > MiB && from < 4 ? 1 : 0;
-            return !(message.Length > MiB && from >= 4 && to == 3);
-        };
+        List<byte[]> copies = cluster.Record((_, from, message) => message.Length > MiB && from < 4,
+            passes: (to, from, message) => !(message.Length > MiB && from >= 4 && to == 3));
         for (int i = 1; i <= 6; i++)
         {
             Assert.Equal(i, Write(cluster));
         }
         PassUntil(cluster, () => cluster.Replicas[3].LastCommitted == cluster.Replicas[0].LastCommitted);
-        Assert.InRange(copies, 6, 12);
+        Assert.InRange(copies.Count, 6, 12);
     }
 
     [Theory]
@@ -66,7 +62,7 @@ public sealed class BulkRequestTests
     }
 
     [Fact]
-    public void What_is_never_ordered_is_bounded_for_each_client_and_reclaimed()
+    public void Unordered_data_is_bounded_for_each_client_and_reclaimed()
     {
         using InMemoryCluster cluster = NewCluster();
         RawClient faulty = new RawClient(cluster, 1).Start();
@@ -81,7 +77,7 @@ public sealed class BulkRequestTests
     }
 
     [Fact]
-    public void What_is_never_ordered_is_bounded_for_all_clients()
+    public void Unordered_data_is_bounded_for_all_clients_together()
     {
         const int Clients = 20;
         using InMemoryCluster cluster = NewCluster(c => c with { SlotsPerClient = 8 }, clients: Clients);
@@ -113,7 +109,7 @@ public sealed class BulkRequestTests
     [Theory]
     [InlineData(1_000, 1)]
     [InlineData(64 << 10, 0)]
-    public void A_faulty_primary_cannot_bring_one_inline_past_the_version(int bytes, int executed)
+    public void A_faulty_primary_cannot_inline_a_bulk_request_to_pass_the_version_check(int bytes, int executed)
     {
         using InMemoryCluster cluster = NewCluster(c => c with { FirstVersion = 7 }, speaks: 7);
         Propose(cluster, [new RawClient(cluster, 1).Start().Request(BulkSlot, 1, s_bulk[..bytes])], inline: true);
@@ -122,7 +118,7 @@ public sealed class BulkRequestTests
     }
 
     [Fact]
-    public void None_is_ordered_until_all_builds_can_read_it()
+    public void A_bulk_request_is_not_ordered_until_all_builds_can_read_it()
     {
         using InMemoryCluster cluster = NewCluster(c => c with { FirstVersion = 7 }, speaks: 7);
         RawClient faulty = new RawClient(cluster, 1).Start();
@@ -145,7 +141,7 @@ public sealed class BulkRequestTests
     }
 
     [Fact]
-    public void A_service_that_does_not_take_them_gets_none()
+    public void A_service_without_bulk_support_gets_no_bulk_request()
     {
         using InMemoryCluster cluster =
             new InMemoryCluster(c => c with { FirstVersion = 8 }, speaks: ProtocolVersion.Latest).Start();
@@ -159,7 +155,7 @@ public sealed class BulkRequestTests
     [InlineData(false, MiB + 40, 2)]
     [InlineData(false, 1020 * 1024, 2)] // What a mount sends: 17 pieces.
     [InlineData(true, MiB + 40, 16)]
-    public void Each_counts_for_several_sequence_numbers(bool isShortOfSpace, int bytes, int numbers)
+    public void A_bulk_request_counts_for_several_sequence_numbers(bool isShortOfSpace, int bytes, int numbers)
     {
         using InMemoryCluster cluster = NewCluster();
         for (int i = 0; i < 2 && isShortOfSpace; i++)
@@ -177,7 +173,7 @@ public sealed class BulkRequestTests
     [Theory]
     [InlineData(1_000)]
     [InlineData(MiB)]
-    public void A_suspected_client_does_not_keep_them_from_being_ordered(int suspectBytes)
+    public void A_suspected_client_does_not_keep_bulk_requests_from_being_ordered(int suspectBytes)
     {
         using InMemoryCluster cluster = NewCluster(c => c with { WindowSize = 1 });
         RawClient suspect = new RawClient(cluster, 1).Start();
@@ -191,8 +187,10 @@ public sealed class BulkRequestTests
         long before = cluster.Replicas[0].Counters.RequestsExecuted, overtaking = 0;
         cluster.Filter = (to, _, _) =>
         {
-            overtaking = cluster.Results[0].Completed.Count > 0 ? overtaking
-                : cluster.Replicas[0].Counters.RequestsExecuted - before;
+            if (cluster.Results[0].Completed.Count == 0)
+            {
+                overtaking = cluster.Replicas[0].Counters.RequestsExecuted - before;
+            }
             return true;
         };
         Write(cluster);

@@ -17,7 +17,7 @@ public sealed class CertificateTests : IDisposable
         CheckpointPeriod = 2,
         WindowSize = 2,
         LogSize = 4,
-    });
+    }, realKeys: true);
 
     private readonly byte[] _honest;
 

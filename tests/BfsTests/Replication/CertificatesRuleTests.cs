@@ -54,7 +54,8 @@ public sealed class CertificatesRuleTests
     }
 
     [Fact]
-    public void It_is_that_of_the_thesis() => Check.One(Config.QuickThrowOnFailure.WithMaxTest(2_000),
+    public void The_rule_for_certificates_matches_the_thesis() =>
+        Check.One(Config.QuickThrowOnFailure.WithMaxTest(2_000),
         Prop.ForAll(Gen.Choose(0, 1 << 20).ArrayOf(120).ToArbitrary(), Compare));
 
     private static void Compare(int[] data)

@@ -33,7 +33,7 @@ public sealed class ChoresTests
     }
 
     [Fact]
-    public void They_are_done_while_nobody_uses_the_service()
+    public void Chores_are_done_while_the_service_is_idle()
     {
         using InMemoryCluster cluster = NewCluster(speaks: 2);
         Idle(cluster, seconds: 3);
@@ -52,7 +52,7 @@ public sealed class ChoresTests
     }
 
     [Fact]
-    public void Replicas_that_start_again_go_on_with_them_and_have_as_much_room_as_before()
+    public void Restarted_replicas_continue_their_chores_and_have_as_much_room_as_before()
     {
         using InMemoryCluster cluster = NewCluster(speaks: 2);
         Idle(cluster, seconds: 3);
@@ -74,7 +74,7 @@ public sealed class ChoresTests
     }
 
     [Fact]
-    public void Replicas_that_use_an_earlier_version_do_none()
+    public void Replicas_of_an_earlier_version_do_no_chores()
     {
         using InMemoryCluster cluster = NewCluster(speaks: 1);
         Idle(cluster, seconds: 3);

@@ -2,7 +2,6 @@ using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsSim.Nodes;
-using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
@@ -30,7 +29,7 @@ public sealed class ColdRestartTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.FailPower(3);
         // It learns its bound, which the cluster does not reach.
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.PrePrepare;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.PrePrepare);
         a.Boot(3);
         a.Pass(300_000);
         Assert.True(a.Replicas[3].IsSilent);
@@ -49,11 +48,11 @@ public sealed class ColdRestartTests
         a.Pass(600_000);
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
         // Replica 3 learns of the batch without voting for it.
-        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.PrePrepare);
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && m.Is(MessageTag.PrePrepare));
         Assert.Equal(2, a.Add(kind: RequestKind.Durable));
         a.FailPower(All);
         a.Cluster.Logs[0] = earlier;
-        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.ReplyStable);
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && m.Is(MessageTag.ReplyStable));
         a.Boot(0, 1);
         a.Restart(3, silently: true, recover: true);
         a.Pass(500_000);
@@ -75,27 +74,23 @@ public sealed class ColdRestartTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.Pass(600_000);
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
-        a.Cluster.Filter = (to, from, m) => to != 2 && from != 2 && (Tag(m) != MessageTag.OnDisk || to == 3);
+        a.Cluster.Filter = (to, from, m) => to != 2 && from != 2 && (!m.Is(MessageTag.OnDisk) || to == 3);
         a.Work(3);
         Assert.Null(a.Add(client: 1, kind: RequestKind.Durable, timeoutMicros: 30_000));
         a.FailPower(All);
         a.Cluster.Logs[0] = earlier;
         const int Gone = Limits.FirstClientId + 1;
-        a.Cluster.Filter = (_, from, m) => from != Gone && !(from == 3 && Tag(m) == MessageTag.ViewChange);
+        a.Cluster.Filter = (_, from, m) => from != Gone && !(from == 3 && m.Is(MessageTag.ViewChange));
         a.Boot(All);
         a.Pass(3_000_000);
         Assert.All(All, i => Assert.Equal(1, a.CounterAt(i)));
 
         // With its disk stalled, it cannot know any later batch to be durable.
         a.Cluster.Logs[3].SyncWanted = _ => { };
-        int replies = 0;
-        a.Cluster.Filter = (_, from, m) =>
-        {
-            replies += from == 3 && Tag(m) == MessageTag.Reply ? 1 : 0;
-            return from != Gone;
-        };
+        List<byte[]> replies = a.Cluster.Record((_, from, m) => from == 3 && m.Is(MessageTag.Reply),
+            passes: (_, from, _) => from != Gone);
         Assert.Equal(2, a.Add(kind: RequestKind.Durable));
-        Assert.Equal(0, replies);
+        Assert.Empty(replies);
     }
 
     [Fact]
@@ -103,13 +98,13 @@ public sealed class ColdRestartTests
     {
         using var a = new AdministeredCluster();
         a.Cluster.Ended.Add(3);
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.Reply;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Reply);
         long tag = a.Begin('a', kind: RequestKind.Durable);
         a.Pass(100_000);
-        a.Cluster.Filter = (_, _, m) => Tag(m) is not (MessageTag.OnDisk or MessageTag.Request);
+        a.Cluster.Filter = (_, _, m) => m.Tag() is not (MessageTag.OnDisk or MessageTag.Request);
         a.Replicas[..3].ForEach(r => r.LeaveView());
         a.Pass(100_000);
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.OnDisk;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.OnDisk);
         Assert.Null(a.Await(tag, timeoutMicros: 3_000_000));
         a.Cluster.Filter = (_, _, _) => true;
         Assert.Equal(1, a.Await(tag));
@@ -120,13 +115,13 @@ public sealed class ColdRestartTests
     {
         using var a = new AdministeredCluster();
         a.Cluster.Ended.Add(3);
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.Reply;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Reply);
         long tag = a.Begin('a', kind: RequestKind.Durable);
         a.Pass(30_000);
         // After a restart replies wait until the leases that it may have granted have expired.
         Array.ForEach([0, 1, 2], i => a.Restart(i));
         a.Pass(300_000);
-        a.Cluster.Filter = (_, _, m) => Tag(m) is not (MessageTag.OnDisk or MessageTag.Request);
+        a.Cluster.Filter = (_, _, m) => m.Tag() is not (MessageTag.OnDisk or MessageTag.Request);
         a.Replicas[..3].ForEach(r => r.LeaveView());
         Assert.Null(a.Await(tag, timeoutMicros: 3_000_000));
         a.Cluster.Filter = (_, _, _) => true;
@@ -138,12 +133,12 @@ public sealed class ColdRestartTests
     {
         using var a = new AdministeredCluster(period: 4);
         a.Cluster.Ended.Add(3);
-        a.Cluster.Filter = (to, _, m) => Tag(m) != MessageTag.OnDisk
-            && (Tag(m), to) != (MessageTag.Reply, Limits.FirstClientId);
+        a.Cluster.Filter = (to, _, m) => !m.Is(MessageTag.OnDisk)
+            && (m.Tag(), to) != (MessageTag.Reply, Limits.FirstClientId);
         long tag = a.Begin('a', kind: RequestKind.Durable);
         a.Work(8, client: 1);
         a.RestartCleanly(0, 1, 2);
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.OnDisk;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.OnDisk);
         Assert.Null(a.Await(tag, timeoutMicros: 5_000_000));
         a.Cluster.Filter = (_, _, _) => true;
         Assert.Equal(1, a.Await(tag));
@@ -161,7 +156,7 @@ public sealed class ColdRestartTests
             {
                 named.AddRange(ViewChangeFacts.From(message).PrePrepared);
             }
-            return Tag(m) != MessageTag.ViewChangeAck;
+            return !m.Is(MessageTag.ViewChangeAck);
         };
         for (int failure = 0; failure < 3; failure++)
         {
@@ -179,7 +174,7 @@ public sealed class ColdRestartTests
     {
         using var a = new AdministeredCluster();
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
-        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.PrePrepare);
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && m.Is(MessageTag.PrePrepare));
         Assert.Equal(2, a.Add(kind: RequestKind.Durable));
         a.Pass(2_000_000);
         SeqNum learned = a.Replicas[3].LastCommitted;
@@ -187,7 +182,10 @@ public sealed class ColdRestartTests
         ViewChangeFacts? facts = null;
         a.Cluster.Filter = (_, from, m) =>
         {
-            facts = from == 3 && ViewChange.TryParse(m, a.Founding, out ViewChange v) ? ViewChangeFacts.From(v) : facts;
+            if (from == 3 && ViewChange.TryParse(m, a.Founding, out ViewChange v))
+            {
+                facts = ViewChangeFacts.From(v);
+            }
             return true;
         };
         a.Replicas[3].LeaveView();
@@ -196,7 +194,7 @@ public sealed class ColdRestartTests
     }
 
     [Fact]
-    public void What_was_kept_in_a_later_view_survives_the_rotation_of_the_log_and_another_power_failure()
+    public void A_batch_retained_in_a_later_view_survives_a_log_rotation_and_another_power_failure()
     {
         using var a = new AdministeredCluster();
         a.Replicas.ForEach(r => r.LeaveView());
@@ -226,11 +224,11 @@ public sealed class ColdRestartTests
     }
 
     [Fact]
-    public void What_a_silent_replica_executed_before_it_knew_its_bound_is_replayed()
+    public void Batches_that_a_silent_replica_executed_before_it_knew_its_bound_are_replayed()
     {
         using var a = new AdministeredCluster(period: 4);
         a.FailPower(3);
-        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.ReplyStable);
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && m.Is(MessageTag.ReplyStable));
         a.Boot(3);
         a.Work(2);
         a.Pass(100_000);

@@ -32,7 +32,7 @@ public sealed class DamagedPageTests : IDisposable
         Assert.Equal(0, victim.Counters.PagesDamaged);
 
         bool mayFetch = false;
-        cluster.Filter = (to, from, m) => (MessageTag)m[0] switch
+        cluster.Filter = (to, from, m) => m.Tag() switch
         {
             MessageTag.Commit or MessageTag.Prepare => to != Victim || !isLearned,
             MessageTag.Fetch => from != Victim || mayFetch,

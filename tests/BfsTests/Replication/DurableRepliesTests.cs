@@ -15,12 +15,7 @@ public sealed class DurableRepliesTests
     public void Replicas_tell_of_their_disks_only_while_a_client_waits_for_that()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        int told = 0;
-        cluster.Filter = (_, _, bytes) =>
-        {
-            told += MessageHeader.TryReadTag(bytes, out MessageTag tag) && tag == MessageTag.OnDisk ? 1 : 0;
-            return true;
-        };
+        List<byte[]> told = cluster.Record((_, _, bytes) => bytes.Is(MessageTag.OnDisk));
         var writing = new List<(long EndMicros, Action End)>();
         long lastMicros = 10_000;
         for (int i = 0; i < cluster.Config.N; i++)
@@ -30,18 +25,18 @@ public sealed class DurableRepliesTests
                 writing.Add((cluster.NowMicros + (self == 3 ? lastMicros : 300 + (self * 100)), end));
         }
         Sync();
-        Assert.NotEqual(0, told);
+        Assert.NotEmpty(told);
         lastMicros = 600;
         for (int i = 0; i < 20; i++)
         {
             Sync();
         }
-        told = 0;
+        told.Clear();
         for (int i = 0; i < 50; i++)
         {
             Sync();
         }
-        Assert.Equal(0, told);
+        Assert.Empty(told);
 
         void Sync()
         {

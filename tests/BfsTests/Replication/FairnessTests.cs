@@ -10,8 +10,6 @@ public sealed class FairnessTests
 {
     private static readonly byte[] Add = [(byte)'a', 0, 0];
 
-    private static bool IsTag(byte[] message, MessageTag tag) => SuspicionTests.IsTag(message, tag);
-
     /// <summary>The clients of the requests in a pre-prepare, in order.</summary>
     private static List<int> ClientsOf(byte[] message)
     {
@@ -30,7 +28,7 @@ public sealed class FairnessTests
         var batches = new List<List<int>>();
         cluster.Filter = (to, from, m) =>
         {
-            if (to == 1 && from == 0 && IsTag(m, MessageTag.PrePrepare))
+            if (to == 1 && from == 0 && m.Is(MessageTag.PrePrepare))
             {
                 batches.Add(ClientsOf(m));
             }
@@ -87,12 +85,12 @@ public sealed class FairnessTests
     }
 
     [Fact]
-    public void What_a_client_holds_is_bounded_by_its_slots()
+    public void The_memory_that_a_client_holds_is_bounded_by_its_slots()
     {
         using InMemoryCluster cluster = new InMemoryCluster(clients: 3).Start();
         RawClient flood = new RawClient(cluster, 1).Start();
         byte[] large = [(byte)'a', .. new byte[60_000]];
-        cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.PrePrepare);
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.PrePrepare);
         for (ulong t = 1; t <= 200; t++)
         {
             flood.Send(flood.Request((int)(t % 8), t, large), to: 0b1110);
@@ -113,7 +111,7 @@ public sealed class FairnessTests
         var stale = new List<(ulong Session, ulong Timestamp)>();
         cluster.Filter = (to, _, m) =>
         {
-            if (to == client.Id && IsTag(m, MessageTag.Reply)
+            if (to == client.Id && m.Is(MessageTag.Reply)
                 && Reply.TryParse(m, cluster.Config.Format, out Reply reply) && (reply.Flags & ReplyFlags.Stale) != 0)
             {
                 stale.Add((reply.Session, reply.Timestamp));
@@ -234,7 +232,7 @@ public sealed class FairnessTests
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         int dropped = Limits.FirstClientId + 1;
         cluster.Filter = (to, from, m) => cluster.Replicas[1].View.Value > 0 || to != 0
-            || !((from == dropped && IsTag(m, MessageTag.Request)) || IsTag(m, MessageTag.Relay));
+            || !((from == dropped && m.Is(MessageTag.Request)) || m.Is(MessageTag.Relay));
         Assert.True(cluster.Clients[1].TryInvoke(Add, false, 1));
         for (int i = 0; i < 200 && cluster.Results[1].Completed.Count == 0; i++)
         {

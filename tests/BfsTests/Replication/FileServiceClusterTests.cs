@@ -87,7 +87,7 @@ public sealed class FileServiceClusterTests : IDisposable
     }
 
     [Fact]
-    public void What_a_revoked_client_held_is_freed_on_an_idle_drive()
+    public void The_resources_of_a_revoked_client_are_freed_on_an_idle_drive()
     {
         Start(version: 8);
         long? used = _cluster.Replicas[0].SpaceUsed;

@@ -64,7 +64,7 @@ public sealed class FoundByFuzzTests
     [InlineData(-1)]
     [InlineData(long.MinValue)]
     [InlineData(long.MaxValue)]
-    public void A_wish_for_a_batch_of_no_number_is_survived(long seq)
+    public void A_request_for_a_batch_with_an_invalid_number_is_survived(long seq)
     {
         using FuzzCluster cluster = NewCluster();
         byte[] message = new byte[StatusPending.SizeFor(1, MessageFormat.Macs(N))];
@@ -194,10 +194,10 @@ public sealed class FoundByFuzzTests
     /// equivocating primary. It must not vouch for that one, nor treat it as committed after a restart.
     /// </summary>
     [Fact]
-    public void A_batch_that_did_not_commit_is_not_claimed_by_who_holds_it()
+    public void A_replica_does_not_claim_a_batch_that_it_holds_and_that_did_not_commit()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        cluster.Filter = (to, from, m) => !IsTag(m, MessageTag.PrePrepare) || to == 3;
+        cluster.Filter = (to, from, m) => !m.Is(MessageTag.PrePrepare) || to == 3;
         cluster.Clients[0].TryInvoke([(byte)'a', 0, 0], false, 100);
         cluster.Run();
         // The primary forgets what it did, as a liar would, and orders something else at that number.
@@ -245,7 +245,4 @@ public sealed class FoundByFuzzTests
         Assert.Equal((1, true, true),
             (cluster.Replicas[3].View.Value, cluster.Replicas[3].ViewActive, cluster.Replicas[3].IsSilent));
     }
-
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
 }

@@ -12,7 +12,7 @@ public sealed class FullLinkTests : IDisposable
     public void Dispose() => _cluster.Dispose();
 
     [Fact]
-    public void A_dead_primary_is_replaced_later()
+    public void A_dead_primary_is_replaced_later_behind_a_full_link()
     {
         _cluster.Ended.Add(0);
         Assert.Null(_cluster.Invoke(new byte[16]));
@@ -23,12 +23,12 @@ public sealed class FullLinkTests : IDisposable
     }
 
     [Fact]
-    public void A_large_request_is_asked_for_later()
+    public void A_large_request_is_asked_for_later_behind_a_full_link()
     {
         int passedOn = 0;
         _cluster.Filter = (to, from, message) =>
         {
-            bool isForBackup = message[0] == (byte)MessageTag.Request && to != 0;
+            bool isForBackup = message.Is(MessageTag.Request) && to != 0;
             passedOn += isForBackup && from == 0 ? 1 : 0;
             return !isForBackup || from == 0;
         };

@@ -25,7 +25,7 @@ public sealed class IdlenessTests
     }
 
     [Fact]
-    public void What_is_lost_right_after_idleness_is_asked_for_as_soon_as_ever()
+    public void A_message_lost_right_after_idleness_is_asked_for_without_extra_delay()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Replica replica = cluster.Replicas[1];

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Client;
@@ -20,6 +21,9 @@ internal sealed class InMemoryCluster : IDisposable
     private readonly List<IKeyExchange> _exchanges = [];
     private readonly Func<int, IService> _service;
 
+    /// <summary>For <see cref="QuickKeyExchange"/>; null if the real exchange is used.</summary>
+    private readonly ConcurrentDictionary<Digest, bool>? _signed;
+
     /// <summary>What every replica's monitor reports of every link; null for no monitor.</summary>
     private readonly LinkState? _links;
     private readonly Func<int, ClusterConfig, IReplicaEvents>? _events;
@@ -28,9 +32,9 @@ internal sealed class InMemoryCluster : IDisposable
 
     public InMemoryCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int n = 4, int clients = 2,
         Func<int, IService>? service = null, int speaks = 1, INetwork? clientNetwork = null,
-        LinkState? links = null, Func<int, ClusterConfig, IReplicaEvents>? events = null)
+        LinkState? links = null, Func<int, ClusterConfig, IReplicaEvents>? events = null, bool realKeys = false)
     {
-        (_links, _events) = (links, events);
+        (_links, _events, _signed) = (links, events, realKeys ? null : new());
         ECParameters[] keys = [.. Enumerable.Range(0, n + clients).Select(_ => NewKeyPair())];
         var config = new ClusterConfig
         {
@@ -170,12 +174,12 @@ internal sealed class InMemoryCluster : IDisposable
     /// <summary>By how much the wall clock of each replica is ahead.</summary>
     public long[] AheadNanos { get; } = new long[Limits.MaxReplicas];
 
-    private KeyExchange Exchange(ECParameters key)
+    private IKeyExchange Exchange(ECParameters key)
     {
         ulong counter = 0;
         var signer = new KeySigner(key, () => ++counter);
         _signers.Add(signer);
-        return new KeyExchange(Config, signer);
+        return _signed is null ? new KeyExchange(Config, signer) : new QuickKeyExchange(Config, signer, _signed);
     }
 
     public KeySigner SignerOf(ReadOnlyMemory<byte> publicKey) =>
@@ -204,8 +208,13 @@ internal sealed class InMemoryCluster : IDisposable
             {
                 Deliver(message.To, message.From, message.Bytes);
             }
-            Replicas.FindAll(r => !Ended.Contains(r.Id.Value))
-                .ForEach(r => r.Tick(Now with { WallNanos = Now.WallNanos + AheadNanos[r.Id.Value] }));
+            for (int i = 0; i < Replicas.Count; i++)
+            {
+                if (!Ended.Contains(i))
+                {
+                    Replicas[i].Tick(Now with { WallNanos = Now.WallNanos + AheadNanos[i] });
+                }
+            }
             Clients.ForEach(c => c.Tick(Now));
         }
         while (_wire.Count > 0);
@@ -234,6 +243,33 @@ internal sealed class InMemoryCluster : IDisposable
             Pass(Voter.CommitDelayMicros, Voter.CommitDelayMicros);
         }
         return Results[client].Completed.GetValueOrDefault(tag);
+    }
+
+    /// <summary>Adds one to the counter of <see cref="EchoService"/>, and waits for the result.</summary>
+    public long Add(long maxMicros = 20_000_000)
+    {
+        long tag = Results[0].NextTag;
+        Invoke([(byte)'a', 0, 0]);
+        for (long waited = 0; waited < maxMicros && !Results[0].Completed.ContainsKey(tag); waited += 20_000)
+        {
+            Pass(20_000);
+        }
+        return BitConverter.ToInt64(Assert.Contains(tag, Results[0].Completed));
+    }
+
+    /// <summary>Replaces the filter with one that collects the matching messages, whether they pass or not.</summary>
+    public List<byte[]> Record(Func<int, int, byte[], bool> matches, Func<int, int, byte[], bool>? passes = null)
+    {
+        List<byte[]> messages = [];
+        Filter = (to, from, message) =>
+        {
+            if (matches(to, from, message))
+            {
+                messages.Add(message);
+            }
+            return passes?.Invoke(to, from, message) ?? true;
+        };
+        return messages;
     }
 
     public void Inject(int to, int from, byte[] bytes) => _wire.Enqueue((to, from, bytes));
@@ -301,7 +337,7 @@ internal sealed class InMemoryCluster : IDisposable
             cluster.Inject((int)to.Value - 1, self, message.ToArray());
 
         public void BindClient(ClientId client, SourceAddress address) =>
-            Assert.Equal(client.Value, (int)address.Value - 1);
+            Assert.True(client.Value == (int)address.Value - 1, "a client was bound to another one's address");
     }
 }
 
@@ -346,7 +382,7 @@ internal sealed class RecordingObserver : IReplicaObserver
     public void OnCommitted(ReplicaId replica, SeqNum seq, Digest batch)
     {
         _committed.TryAdd(seq.Value, batch);
-        Assert.Equal(_committed[seq.Value], batch);
+        Assert.True(_committed[seq.Value] == batch, "replicas committed different batches");
     }
 
     public void OnCheckpoint(ReplicaId replica, SeqNum seq, Digest state, bool stable)

@@ -29,7 +29,7 @@ public sealed class KeyChangeTests
     }
 
     [Fact]
-    public void They_change_every_period()
+    public void Keys_change_every_period()
     {
         using InMemoryCluster cluster = NewCluster(10_000);
         cluster.Pass(45_000_000, 50_000);
@@ -38,7 +38,7 @@ public sealed class KeyChangeTests
     }
 
     [Fact]
-    public void Work_goes_on_meanwhile()
+    public void Operations_complete_while_keys_change()
     {
         using InMemoryCluster cluster = NewCluster(100);
         for (int i = 0; i < 300; i++)
@@ -62,7 +62,7 @@ public sealed class KeyChangeTests
         Assert.NotNull(cluster.Invoke(Add));
         int heard = 1;
         cluster.Filter = (to, from, m) =>
-            to != 3 || from == heard || (MessageTag)m[0] is not (MessageTag.Commit or MessageTag.Committed);
+            to != 3 || from == heard || m.Tag() is not (MessageTag.Commit or MessageTag.Committed);
         Assert.NotNull(cluster.Invoke(Add));
         cluster.Pass(1_000_000, 50_000);
         heard = -1;
@@ -88,7 +88,7 @@ public sealed class KeyChangeTests
     }
 
     [Fact]
-    public void A_client_that_does_not_change_its_keys_has_to()
+    public void A_client_that_does_not_change_its_keys_is_refused()
     {
         using InMemoryCluster cluster = NewCluster(1_000);
         RawClient client = new RawClient(cluster, 1).Start();
@@ -106,15 +106,7 @@ public sealed class KeyChangeTests
     public void A_new_key_with_an_old_counter_is_refused()
     {
         using InMemoryCluster cluster = NewCluster(1_000);
-        var sent = new List<byte[]>();
-        cluster.Filter = (to, from, m) =>
-        {
-            if (to == 1 && from == 0 && (MessageTag)m[0] == MessageTag.NewKey)
-            {
-                sent.Add(m);
-            }
-            return true;
-        };
+        List<byte[]> sent = cluster.Record((to, from, m) => to == 1 && from == 0 && m.Is(MessageTag.NewKey));
         cluster.Pass(5_000_000, 100_000);
         Assert.True(sent.Count >= 3);
         long before = cluster.Replicas[1].Counters.Dropped(DropReason.StaleKey);

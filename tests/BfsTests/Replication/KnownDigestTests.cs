@@ -231,7 +231,8 @@ public sealed class KnownDigestTests
                     break;
                 default:
                     byte[] result = files.Read(handles[nth], (ulong)offset, (uint)length);
-                    Assert.Equal(model[nth].Skip(offset).Take(length), result.Skip(4));
+                    Span<byte> rest = model[nth].AsSpan(Math.Min(offset, model[nth].Length));
+                    Assert.Equal(rest[..Math.Min(length, rest.Length)], result.AsSpan(4));
                     Assert.All(files.LastDigests, d => Assert.True(d is null || d == ContentDigest.Of(result)));
                     Assert.True(files.LastDigests.Count(d => d is not null) >= 3);
                     break;

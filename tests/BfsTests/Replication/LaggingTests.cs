@@ -11,7 +11,7 @@ public sealed class LaggingTests
 
     /// <summary>Others report commits: the primary did its part, and a view change would not help.</summary>
     [Fact]
-    public void It_does_not_leave_a_view_in_which_others_get_on()
+    public void A_lagging_replica_does_not_leave_a_view_in_which_others_make_progress()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         cluster.Filter = (to, _, bytes) => to != 3

@@ -70,7 +70,7 @@ public sealed class LateBodiesTests : IDisposable
     }
 
     [Fact]
-    public void Who_alone_gets_a_request_later_waits_for_it()
+    public void A_backup_that_alone_gets_a_request_late_waits_for_it()
     {
         DelayFor(5_000, 3);
         for (int i = 0; i < 10; i++)

@@ -25,10 +25,13 @@ public sealed class LateKeyTests
         cluster.Pass(11_000_000, 50_000);
         cluster.Filter = (to, from, m) =>
         {
-            bool keys = to == Late && from == Client && SuspicionTests.IsTag(m, MessageTag.NewKey);
-            _newKey = keys ? m : _newKey;
-            _prepares += from == Late && SuspicionTests.IsTag(m, MessageTag.Prepare) ? 1 : 0;
-            return !keys && !(withoutPrepares && to == Late && SuspicionTests.IsTag(m, MessageTag.Prepare));
+            bool keys = to == Late && from == Client && m.Is(MessageTag.NewKey);
+            if (keys)
+            {
+                _newKey = m;
+            }
+            _prepares += from == Late && m.Is(MessageTag.Prepare) ? 1 : 0;
+            return !keys && !(withoutPrepares && to == Late && m.Is(MessageTag.Prepare));
         };
         Assert.NotNull(cluster.Invoke(Add));
         Assert.NotNull(_newKey);
@@ -39,7 +42,7 @@ public sealed class LateKeyTests
     {
         cluster.Filter = (_, from, m) =>
         {
-            _prepares += from == Late && SuspicionTests.IsTag(m, MessageTag.Prepare) ? 1 : 0;
+            _prepares += from == Late && m.Is(MessageTag.Prepare) ? 1 : 0;
             return true;
         };
         cluster.Inject(Late, Client, _newKey!);
@@ -47,7 +50,7 @@ public sealed class LateKeyTests
     }
 
     [Fact]
-    public void It_is_not_suspected_when_the_keys_come()
+    public void A_client_is_not_suspected_when_its_late_keys_arrive()
     {
         using InMemoryCluster cluster = BeforeNewKeys(withoutPrepares: false);
         Assert.Equal(3, _prepares);
@@ -62,7 +65,7 @@ public sealed class LateKeyTests
     }
 
     [Fact]
-    public void What_overtook_the_keys_is_prepared_when_they_come()
+    public void A_request_that_overtook_its_keys_is_prepared_when_they_arrive()
     {
         using InMemoryCluster cluster = BeforeNewKeys(withoutPrepares: true);
         Assert.Equal(0, _prepares);
@@ -73,7 +76,7 @@ public sealed class LateKeyTests
     }
 
     [Fact]
-    public void It_is_suspected_when_they_do_not_come()
+    public void A_client_is_suspected_when_its_keys_do_not_arrive()
     {
         using InMemoryCluster cluster = BeforeNewKeys(withoutPrepares: false);
         cluster.Pass(100_000);
@@ -82,7 +85,7 @@ public sealed class LateKeyTests
 
     /// <summary>A client that sends invalid MACs does not escape by changing its keys.</summary>
     [Fact]
-    public void New_keys_do_not_excuse_what_is_wrong_under_them_too()
+    public void New_keys_do_not_excuse_a_mac_that_is_wrong_under_them_too()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         RawClient liar = new RawClient(cluster, 1).Start();

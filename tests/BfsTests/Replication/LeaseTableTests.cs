@@ -112,7 +112,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void What_a_withheld_operation_has_only_read_may_be_read_but_not_changed()
+    public void A_part_that_a_withheld_operation_has_only_read_may_be_read_but_not_changed()
     {
         Execute(0, reads: [7], changes: []);
         Assert.True(_table.MustWait(Execute(1, reads: [0], changes: [7])));
@@ -149,7 +149,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void What_comes_late_or_twice_changes_nothing()
+    public void A_late_or_repeated_message_changes_nothing()
     {
         ulong life = Life;
         Ask(asked: 20, life);
@@ -171,7 +171,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void Who_begins_ever_new_lives_gets_no_more_time()
+    public void A_client_that_keeps_starting_new_incarnations_gets_no_more_time()
     {
         Execute(0, changes: false);
         AwaitedInvalidations change = Execute(1, changes: true);
@@ -185,7 +185,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void Who_is_out_of_agreement_promises_nothing_new_and_hears_what_clients_know()
+    public void A_replica_that_is_out_of_agreement_promises_nothing_new_and_takes_acknowledgments()
     {
         Execute(0, changes: false);
         AwaitedInvalidations change = Execute(1, changes: true);
@@ -205,7 +205,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void Who_lets_a_lease_end_badly_again_waits_four_times_as_long()
+    public void A_client_whose_lease_ends_badly_again_waits_four_times_as_long()
     {
         long now = 1_000;
         long first = RefusedAfterBadEnd(ref now), second = RefusedAfterBadEnd(ref now);

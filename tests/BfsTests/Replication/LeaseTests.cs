@@ -17,9 +17,6 @@ public sealed class LeaseTests
     private static byte[] Read(params byte[] parts) => [(byte)'r', .. parts];
     private static byte[] Change(params byte[] parts) => [(byte)'c', .. parts];
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     private static int AddressOf(int client) => Limits.FirstClientId + client;
 
     /// <summary>Client 0 has a lease.</summary>
@@ -48,10 +45,10 @@ public sealed class LeaseTests
 
     /// <summary>No invalidations reach client 0.</summary>
     private static void KeepFromKnowing(InMemoryCluster cluster) =>
-        cluster.Filter = (to, _, m) => to != AddressOf(0) || !IsTag(m, MessageTag.Grant);
+        cluster.Filter = (to, _, m) => to != AddressOf(0) || !m.Is(MessageTag.Grant);
 
     [Fact]
-    public void What_was_read_counts_until_somebody_else_changes_it()
+    public void A_cached_result_is_valid_until_another_client_changes_it()
     {
         using InMemoryCluster cluster = NewCluster();
         long stamp = Keep(cluster, 1);
@@ -63,17 +60,17 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Nothing_is_kept_that_was_asked_for_before_there_was_a_lease()
+    public void A_result_that_was_requested_before_the_lease_began_is_not_cached()
     {
         using InMemoryCluster cluster = new InMemoryCluster(service: _ => new CountingService()).Start();
-        cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Grant);
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Grant);
         cluster.Clients[0].Lease.Use(cluster.NowMicros);
         Assert.NotNull(cluster.Invoke(Read(1), readOnly: true));
         Assert.False(cluster.Results[0].LastMayBeKept);
     }
 
     [Fact]
-    public void A_change_is_seen_by_nobody_before_those_know_who_kept_what_was_there()
+    public void A_change_is_invisible_until_the_clients_that_cached_the_old_value_know_of_it()
     {
         using InMemoryCluster cluster = NewCluster();
         long stamp = Keep(cluster, 1);
@@ -93,7 +90,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void A_change_of_several_parts_is_seen_in_none_of_them_before_that()
+    public void A_change_of_several_parts_is_invisible_in_all_of_them_until_the_holders_know_of_it()
     {
         using InMemoryCluster cluster = NewCluster();
         Keep(cluster, 2);
@@ -111,7 +108,7 @@ public sealed class LeaseTests
     {
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 4, LogSize = 8, WindowSize = 4 });
         Keep(cluster, 1);
-        cluster.Filter = (to, _, m) => to != 3 || IsTag(m, MessageTag.Lease);
+        cluster.Filter = (to, _, m) => to != 3 || m.Is(MessageTag.Lease);
         for (int i = 0; i < 30; i++)
         {
             Assert.NotNull(cluster.Invoke(Change(2), client: 1));
@@ -139,8 +136,11 @@ public sealed class LeaseTests
         var promising = new SortedSet<int>();
         cluster.Filter = (_, from, m) =>
         {
-            bool promises = Grant.TryParse(m, 4, out Grant grant) && grant.Renews;
-            return !promises || promising.Add(from) || true;
+            if (Grant.TryParse(m, 4, out Grant grant) && grant.Renews)
+            {
+                promising.Add(from);
+            }
+            return true;
         };
         cluster.Replicas[3].LeaveView();
         PassHalfATerm();
@@ -180,7 +180,7 @@ public sealed class LeaseTests
 
     /// <summary>Otherwise its next process's messages would look stale, as monotonic clocks restart.</summary>
     [Fact]
-    public void A_client_names_times_that_go_on_in_its_next_process()
+    public void The_times_in_lease_requests_keep_growing_across_restarts_of_a_client()
     {
         using InMemoryCluster cluster = new InMemoryCluster(service: _ => new CountingService()).Start();
         var asked = new List<long>();
@@ -208,11 +208,11 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Who_takes_no_note_is_waited_for_once_and_no_longer_than_his_lease()
+    public void A_holder_that_never_acknowledges_is_waited_for_once_and_no_longer_than_its_lease()
     {
         using InMemoryCluster cluster = NewCluster();
         Keep(cluster, 1);
-        cluster.Filter = (_, from, m) => from != AddressOf(0) || !IsTag(m, MessageTag.Lease)
+        cluster.Filter = (_, from, m) => from != AddressOf(0) || !m.Is(MessageTag.Lease)
             || !Lease.TryParse(m, out Lease lease) || lease.Told == 0;
         Assert.Null(cluster.Invoke(Change(1), client: 1));
         cluster.Pass(TermMicros / 2);
@@ -231,7 +231,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Who_takes_note_at_the_last_moment_loses_his_lease_too()
+    public void A_holder_that_acknowledges_at_the_last_moment_loses_its_lease_too()
     {
         using InMemoryCluster cluster = NewCluster();
         Keep(cluster, 1);
@@ -266,7 +266,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void What_was_kept_counts_no_longer_when_one_who_promised_has_forgotten()
+    public void A_cached_result_expires_when_a_replica_has_forgotten_its_promise()
     {
         using InMemoryCluster cluster = NewCluster();
         long stamp = Keep(cluster, 1);
@@ -281,7 +281,7 @@ public sealed class LeaseTests
     [Theory]
     [InlineData(44, false)]
     [InlineData(45, true)]
-    public void Many_changes_are_told_as_one_of_everything(int count, bool all)
+    public void Many_changes_are_announced_as_one_invalidation_of_everything(int count, bool all)
     {
         using InMemoryCluster cluster = NewCluster();
         byte[] parts = [.. Enumerable.Range(1, count).Select(i => (byte)i)];
@@ -289,8 +289,11 @@ public sealed class LeaseTests
         var told = new HashSet<(bool, int)>();
         cluster.Filter = (_, _, m) =>
         {
-            bool tells = Grant.TryParse(m, 4, out Grant grant) && (grant.All || grant.Count > 0);
-            return !tells || told.Add((grant.All, grant.Count)) || true;
+            if (Grant.TryParse(m, 4, out Grant grant) && (grant.All || grant.Count > 0))
+            {
+                told.Add((grant.All, grant.Count));
+            }
+            return true;
         };
         Assert.NotNull(cluster.Invoke(Change(parts), client: 1));
         Assert.Equal([(all, all ? 0 : count)], told);
@@ -299,7 +302,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Nobody_waits_for_a_part_that_is_waived_and_the_other_parts_stay_cached()
+    public void A_waived_part_delays_no_reply_and_the_other_parts_stay_cached()
     {
         using InMemoryCluster cluster = NewWaivingCluster();
         long other = Keep(cluster, 2), stamp = Waive(cluster, 1);
@@ -347,7 +350,7 @@ public sealed class LeaseTests
     [Theory]
     [InlineData(7, true)]
     [InlineData(8, false)]
-    public void Nothing_is_waived_at_replicas_of_an_earlier_version_and_no_signal_is(int version, bool mayWaive)
+    public void Waivers_exclude_signals_and_replicas_of_an_earlier_version(int version, bool mayWaive)
     {
         using InMemoryCluster cluster = NewWaivingCluster(version);
         cluster.Clients[0].Lease.MayWaive = _ => mayWaive;
@@ -428,7 +431,7 @@ public sealed class LeaseTests
             };
             cluster.Invoke(Read(part), readOnly: true);
             cluster.Invoke(Change(part), client: 1);
-            cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Lease);
+            cluster.Filter = (_, _, m) => !m.Is(MessageTag.Lease);
             cluster.Pass(10_000);
             cluster.Filter = (_, _, _) => true;
             while (late.TryDequeue(out (int To, byte[] Message) next))

@@ -66,14 +66,15 @@ internal static class LiteralViewChange
     private static bool HasNoEntry(ViewChangeFacts m, long n) => !m.Prepared.Any(e => e.Seq.Value == n);
 
     /// <summary>
-    /// What a primary that holds these batches may select for number n; nothing while it has to wait.
+    /// What a primary that holds these batches may select of those that A and B allow; none while it has to wait.
     /// </summary>
-    public static HashSet<Digest> Selectable(IReadOnlyList<ViewChangeFacts> s, int f, long n,
-        Func<Digest, bool> hasRequest)
+    public static Digest[] Selectable(HashSet<Digest> byA, Digest? byB, Func<Digest, bool> hasRequest)
     {
-        HashSet<Digest> byA = [.. AllowedByA(s, f, n).Where(hasRequest)];
-        Digest byB = Vouched(s, f, n);
-        return byA.Count > 0 ? byA : B(s, f, n) && (byB.IsZero || hasRequest(byB)) ? [byB] : [];
+        if (byA.Any(hasRequest))
+        {
+            return [.. byA.Where(hasRequest)];
+        }
+        return byB is { } d && (d.IsZero || hasRequest(d)) ? [d] : [];
     }
 
     /// <summary>

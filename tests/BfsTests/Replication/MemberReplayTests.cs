@@ -85,7 +85,7 @@ public sealed class MemberReplayTests
             a.Make(a.Addition());
         }
         Assert.Equal(-1, a.Add(client: 1));
-        a.Cluster.Filter = (to, _, m) => to != 3 || Tag(m) != MessageTag.Member;
+        a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Member);
         a.Pass(3_000_000);
         a.Cluster.Filter = (_, _, _) => true;
         a.Pass(3_000_000);
@@ -195,7 +195,7 @@ public sealed class MemberReplayTests
         bool sent = false;
         a.Cluster.Filter = (to, _, m) =>
         {
-            if (!sent && to == 3 && Tag(m) == MessageTag.PrePrepare)
+            if (!sent && to == 3 && m.Is(MessageTag.PrePrepare))
             {
                 sent = true;
                 Array.ForEach([0, 1, 2], i => a.Cluster.Inject(i, 3, request));
@@ -214,7 +214,8 @@ public sealed class MemberReplayTests
     public void A_request_for_a_change_that_a_fetched_state_contains_ends_no_view()
     {
         using var a = new AdministeredCluster(period: 4);
-        a.Cluster.Filter = (to, from, m) => (to != 3 && from != 3) || Tag(m) is MessageTag.Member or MessageTag.Request;
+        a.Cluster.Filter = (to, from, m) =>
+            (to != 3 && from != 3) || m.Tag() is MessageTag.Member or MessageTag.Request;
         a.Make(Revocation(1));
         a.Cluster.Filter = (to, from, _) => to != 3 && from != 3;
         a.Work(20);
@@ -265,7 +266,10 @@ public sealed class MemberReplayTests
         long number = -1;
         a.Cluster.Filter = (to, _, m) =>
         {
-            number = to == Asker && MemberMessage.TryParse(m, out MemberMessage answer) ? answer.LastNumber : number;
+            if (to == Asker && MemberMessage.TryParse(m, out MemberMessage answer))
+            {
+                number = answer.LastNumber;
+            }
             return true;
         };
         byte[] query = new byte[MemberQuery.SizeBytes];

@@ -29,7 +29,7 @@ public sealed class MemberTests : IDisposable
             LogSize = 8,
             Clients = [config.Clients[0], config.Clients[1], _newcomer with { Name = "", PublicKey = default }],
         };
-    }, clients: 3).Start();
+    }, clients: 3, realKeys: true).Start();
 
     private MemberChange Next(MemberChange change) => (change with
     {
@@ -66,7 +66,7 @@ public sealed class MemberTests : IDisposable
             ? BitConverter.ToInt64(result) : -1;
 
     [Fact]
-    public void What_an_administrator_signs_is_frozen() => Assert.Equal(
+    public void The_bytes_that_an_administrator_signs_are_frozen() => Assert.Equal(
         "ffc27b21bda6e6c8",
         new MemberChange
         {

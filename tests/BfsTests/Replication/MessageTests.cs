@@ -415,7 +415,7 @@ public sealed class MessageTests
     /// <summary>Repairs the payload's digest, as deliberate tampering would.</summary>
     private static void SealPayload(byte[] message)
     {
-        (int header, int digest) = (MessageTag)message[0] switch
+        (int header, int digest) = message.Tag() switch
         {
             MessageTag.ViewChange => (ViewChange.HeaderBytes, 32),
             MessageTag.NewView => (NewView.HeaderBytes, 64),

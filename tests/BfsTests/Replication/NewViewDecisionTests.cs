@@ -74,10 +74,9 @@ public sealed class NewViewDecisionTests
         Digest? byB = LiteralViewChange.B(s, f, n) ? LiteralViewChange.Vouched(s, f, n) : null;
         foreach ((string name, Func<Digest, bool> has) in Held)
         {
-            HashSet<Digest> expected = LiteralViewChange.Selectable(s, f, n, has);
+            Digest[] expected = LiteralViewChange.Selectable(byA, byB, has);
             bool chosen = NewViewDecision.TryChoose(s, f, seq, (_, d) => has(d), out Digest digest);
-            Check(chosen == (expected.Count > 0)
-                && (!chosen || expected.Contains(digest)), s, $"chose {digest} holding {name}");
+            Check(chosen ? expected.Contains(digest) : expected.Length == 0, s, $"chose {digest} holding {name}");
         }
         foreach (Digest d in new[] { Null, D1, D2, Unknown })
         {
@@ -163,8 +162,7 @@ public sealed class NewViewDecisionTests
                     0 => odd,
                     1 => 1 + random.Below(64),
                     < 4 => second,
-                    _ =>
-                    first
+                    _ => first,
                 }];
             }
             Compare(s, f, N);

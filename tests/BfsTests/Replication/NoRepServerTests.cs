@@ -49,7 +49,7 @@ public sealed class NoRepServerTests : IDisposable
     }
 
     [Fact]
-    public void After_its_end_it_goes_on_from_its_log_and_executes_nothing_twice()
+    public void A_restarted_server_continues_from_its_log_and_executes_nothing_twice()
     {
         Ask(RequestKind.Ordered);
         Ask(RequestKind.Ordered);
@@ -61,7 +61,7 @@ public sealed class NoRepServerTests : IDisposable
     }
 
     [Fact]
-    public void Who_asks_for_the_disk_is_answered_when_it_has_the_change_and_nobody_else_waits()
+    public void A_durable_request_is_answered_once_it_is_on_disk_and_delays_no_other()
     {
         Ask(RequestKind.Durable);
         Ask(RequestKind.Durable, again: true);

@@ -12,9 +12,6 @@ public sealed class NormalCaseTests
 
     private static long Value(byte[]? result) => BitConverter.ToInt64(Assert.IsType<byte[]>(result));
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     [Fact]
     public void One_operation_takes_the_messages_of_figure_5_1()
     {
@@ -41,20 +38,15 @@ public sealed class NormalCaseTests
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         cluster.Settle = false;
-        int commits = 0;
-        cluster.Filter = (_, _, m) =>
-        {
-            commits += IsTag(m, MessageTag.Commit) ? 1 : 0;
-            return true;
-        };
+        List<byte[]> commits = cluster.Record((_, _, m) => m.Is(MessageTag.Commit));
         cluster.Invoke(Add);
-        Assert.Equal(0, commits);
+        Assert.Empty(commits);
         Assert.All(cluster.Replicas, r => Assert.Equal((1, 0), (r.LastExecuted.Value, r.LastCommitted.Value)));
         cluster.Invoke(Add);
-        Assert.Equal(12, commits);
+        Assert.Equal(12, commits.Count);
         Assert.All(cluster.Replicas, r => Assert.Equal((2, 1), (r.LastExecuted.Value, r.LastCommitted.Value)));
         cluster.Pass(Voter.CommitDelayMicros);
-        Assert.Equal(24, commits);
+        Assert.Equal(24, commits.Count);
         Assert.All(cluster.Replicas, r => Assert.Equal(2, r.LastCommitted.Value));
     }
 
@@ -108,8 +100,11 @@ public sealed class NormalCaseTests
         int large = 0, prePrepareBytes = 0;
         cluster.Filter = (_, _, m) =>
         {
-            large += IsTag(m, MessageTag.Reply) && m.Length > 1000 ? 1 : 0;
-            prePrepareBytes = IsTag(m, MessageTag.PrePrepare) ? m.Length : prePrepareBytes;
+            large += m.Is(MessageTag.Reply) && m.Length > 1000 ? 1 : 0;
+            if (m.Is(MessageTag.PrePrepare))
+            {
+                prePrepareBytes = m.Length;
+            }
             return true;
         };
         byte[]? result = cluster.Invoke(operation);
@@ -152,16 +147,11 @@ public sealed class NormalCaseTests
     public void A_request_is_executed_once_however_often_it_is_sent()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        byte[]? request = null;
-        cluster.Filter = (_, _, m) =>
-        {
-            request = IsTag(m, MessageTag.Request) ? m : request;
-            return true;
-        };
+        List<byte[]> requests = cluster.Record((_, _, m) => m.Is(MessageTag.Request));
         cluster.Invoke(Add);
         for (int i = 0; i < 4; i++)
         {
-            cluster.Inject(i, Limits.FirstClientId, request!);
+            cluster.Inject(i, Limits.FirstClientId, requests[^1]);
         }
         cluster.Run();
         Assert.All(cluster.Replicas, r => Assert.Equal(1, r.Counters.RequestsExecuted));
@@ -192,7 +182,7 @@ public sealed class NormalCaseTests
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         int left = 12;
-        cluster.Filter = (_, _, m) => !(IsTag(m, lost) && left-- > 0);
+        cluster.Filter = (_, _, m) => !(m.Is(lost) && left-- > 0);
         cluster.Invoke(Add);
         cluster.Pass(10_000_000);
         Assert.Equal(1, Value(cluster.Results[0].Completed[1]));
@@ -206,7 +196,7 @@ public sealed class NormalCaseTests
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         byte[] operation = new byte[2000];
         Add.CopyTo(operation, 0);
-        cluster.Filter = (to, from, m) => !(IsTag(m, MessageTag.Request) && to == 3 && from >= Limits.FirstClientId);
+        cluster.Filter = (to, from, m) => !(m.Is(MessageTag.Request) && to == 3 && from >= Limits.FirstClientId);
         Assert.Equal(1, Value(cluster.Invoke(operation)));
         cluster.Pass(1_000_000);
         Assert.Equal(1, cluster.Replicas[3].LastCommitted.Value);
@@ -257,17 +247,13 @@ public sealed class NormalCaseTests
     public void Exactly_once_survives_a_state_transfer()
     {
         using InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 }).Start();
-        byte[]? request = null;
-        cluster.Filter = (to, from, m) =>
-        {
-            request = IsTag(m, MessageTag.Request) ? m : request;
-            return to != 3 && from != 3;
-        };
+        List<byte[]> requests = cluster.Record((_, _, m) => m.Is(MessageTag.Request),
+            passes: (to, from, _) => to != 3 && from != 3);
         for (int i = 1; i <= 20; i++)
         {
             cluster.Invoke(Add);
         }
-        byte[] last = request!;
+        byte[] last = requests[^1];
         cluster.Filter = (_, _, _) => true;
         cluster.Pass(5_000_000);
         cluster.Inject(3, Limits.FirstClientId, last);
@@ -287,7 +273,7 @@ public sealed class NormalCaseTests
         }
         cluster.Filter = (_, from, m) =>
         {
-            if (from == 1 && (IsTag(m, MessageTag.MetaData) || IsTag(m, MessageTag.Data)))
+            if (from == 1 && (m.Is(MessageTag.MetaData) || m.Is(MessageTag.Data)))
             {
                 m[^100] ^= 1;
             }

@@ -3,7 +3,6 @@ using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Nodes;
-using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
@@ -36,7 +35,7 @@ public sealed class PowerFailureProgressTests
         using var a = new AdministeredCluster();
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         // The batch prepares at replica 1 alone, and commits nowhere.
-        a.Cluster.Filter = (to, _, m) => Tag(m) != MessageTag.Commit && (Tag(m) != MessageTag.Prepare || to == 1);
+        a.Cluster.Filter = (to, _, m) => !m.Is(MessageTag.Commit) && (!m.Is(MessageTag.Prepare) || to == 1);
         a.Begin('a', client: 1);
         a.Pass(10_000);
         Assert.Equal(2, a.CounterAt(1));
@@ -95,7 +94,7 @@ public sealed class PowerFailureProgressTests
         Assert.Equal(1, a.Add());
         a.Cluster.Filter = (_, from, m) =>
         {
-            if (Tag(m) == MessageTag.Prepare)
+            if (m.Is(MessageTag.Prepare))
             {
                 Receipts.Set(m.AsSpan(Vote.HeaderBytes), new ReplicaId(from), 0);
             }
@@ -137,7 +136,7 @@ public sealed class PowerFailureProgressTests
         Assert.NotEqual(a.Replicas[1].StableCheckpoint, a.Replicas[1].LastCommitted);
         a.FailPower(0, 2);
         a.Cluster.Logs[2].SyncWanted = null;
-        a.Cluster.Filter = (_, _, m) => Tag(m) is not (MessageTag.Committed or MessageTag.Checkpoint)
+        a.Cluster.Filter = (_, _, m) => m.Tag() is not (MessageTag.Committed or MessageTag.Checkpoint)
             || (a.Replicas[1].View.Value > 0 && a.Replicas[1].ViewActive);
         a.Boot(2);
         Assert.True(a.Add() == 23, a.ToString());
@@ -170,7 +169,7 @@ public sealed class PowerFailureProgressTests
         a.FailPower(All);
         a.Boot(0, 1, 2);
         Assert.Equal(2, a.Add());
-        a.Cluster.Filter = (_, from, m) => from != 0 || Tag(m) is MessageTag.NewKey or MessageTag.ReplyStable;
+        a.Cluster.Filter = (_, from, m) => from != 0 || m.Tag() is MessageTag.NewKey or MessageTag.ReplyStable;
         a.Boot(3);
         a.Pass(Second);
         Assert.True(a.Replicas[3].IsSilent);
@@ -185,7 +184,7 @@ public sealed class PowerFailureProgressTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         Assert.Equal(2, a.Add());
         a.FailPower(0, 2, 3);
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.ViewChangeAck;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.ViewChangeAck);
         a.Boot(0, 2, 3);
         a.Pass(300_000);
         Assert.True(a.Replicas[0] is { IsSilent: false, ViewActive: false }, a.ToString());
@@ -227,7 +226,7 @@ public sealed class PowerFailureProgressTests
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
         SeqNum before = a.Replicas[3].StableCheckpoint;
         a.Cluster.Logs[2].SyncWanted = _ => { };
-        a.Cluster.Filter = (to, _, m) => Tag(m) switch
+        a.Cluster.Filter = (to, _, m) => m.Tag() switch
         {
             MessageTag.Checkpoint => to == 3,
             MessageTag.PrePrepare => to != 1 || !witnessLearns,
@@ -260,11 +259,11 @@ public sealed class PowerFailureProgressTests
         var repliers = new HashSet<int>();
         a.Cluster.Filter = (to, from, m) =>
         {
-            if (Tag(m) == MessageTag.Reply)
+            if (m.Is(MessageTag.Reply))
             {
                 repliers.Add(from);
             }
-            return Tag(m) != MessageTag.OnDisk && !(to == 3 && Tag(m) == MessageTag.PrePrepare);
+            return !m.Is(MessageTag.OnDisk) && !(to == 3 && m.Is(MessageTag.PrePrepare));
         };
         long tag = a.Begin('a', kind: RequestKind.Durable);
         Assert.Null(a.Await(tag, timeoutMicros: 200_000));
@@ -281,7 +280,7 @@ public sealed class PowerFailureProgressTests
         a.Cluster.Ended.Add(3);
         a.Cluster.Filter = (_, from, m) =>
         {
-            if (Tag(m) == MessageTag.OnDisk && from == 2)
+            if (m.Is(MessageTag.OnDisk) && from == 2)
             {
                 m[24] ^= 1;
                 a.Replicas[from].Keys.Authenticate(m.AsSpan(0, Vote.HeaderBytes), m.AsSpan(Vote.HeaderBytes));
@@ -325,7 +324,7 @@ public sealed class PowerFailureProgressTests
                 m.AsSpan(24, Digest.SizeBytes).Clear();
                 a.Replicas[from].Keys.Authenticate(m.AsSpan(0, Vote.HeaderBytes), m.AsSpan(Vote.HeaderBytes));
             }
-            return to != 3 || Tag(m) is not (MessageTag.PrePrepare or MessageTag.Commit or MessageTag.Checkpoint);
+            return to != 3 || m.Tag() is not (MessageTag.PrePrepare or MessageTag.Commit or MessageTag.Checkpoint);
         };
         a.Boot(3);
         a.Pass(2 * Second);

@@ -2,7 +2,6 @@ using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsSim.Nodes;
-using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
@@ -48,7 +47,7 @@ public sealed class PowerFailureSafetyTests
         a.Pass(20_000);
         a.Cluster.Logs[3].SyncAll();
         a.FailPower(All);
-        a.Cluster.Filter = (_, _, m) => Tag(m) is not (MessageTag.Checkpoint or MessageTag.Fetch);
+        a.Cluster.Filter = (_, _, m) => m.Tag() is not (MessageTag.Checkpoint or MessageTag.Fetch);
         a.Boot(0, 1, 2);
         long? durable = null;
         while (a.Replicas[1].LastCommitted.Value < 16)
@@ -65,8 +64,8 @@ public sealed class PowerFailureSafetyTests
             Assert.True(a.Replicas[3].ViewActive && a.Replicas[3].View == a.Replicas[1].View, a.ToString());
         }
         a.Cluster.Ended.Add(2);
-        LetReplica0SideWithReplica3(a, drops: m => Tag(m) is MessageTag.Checkpoint or MessageTag.Fetch
-            || (!entersView && Tag(m) == MessageTag.NewView && a.Replicas[3].IsSilent));
+        LetReplica0SideWithReplica3(a, drops: m => m.Tag() is MessageTag.Checkpoint or MessageTag.Fetch
+            || (!entersView && m.Is(MessageTag.NewView) && a.Replicas[3].IsSilent));
         if (!entersView)
         {
             a.Boot(3);
@@ -91,7 +90,7 @@ public sealed class PowerFailureSafetyTests
         Assert.Equal(2, a.Add(kind: RequestKind.Durable));
         a.Cluster.Observer.Forget();
         a.Cluster.Ended.Add(2);
-        LetReplica0SideWithReplica3(a, drops: m => Tag(m) == MessageTag.NewView && a.Replicas[3].IsSilent);
+        LetReplica0SideWithReplica3(a, drops: m => m.Is(MessageTag.NewView) && a.Replicas[3].IsSilent);
         a.Boot(3);
         _ = a.Read();
         Assert.True(a.CounterAt(1) == 2, $"{a.CounterAt(1)} of 2 durable operations are left; {a}");
@@ -107,13 +106,13 @@ public sealed class PowerFailureSafetyTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.Pass(600_000);
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
-        a.Cluster.Filter = (to, _, m) => to != 2 && Tag(m) != MessageTag.Commit;
+        a.Cluster.Filter = (to, _, m) => to != 2 && !m.Is(MessageTag.Commit);
         Assert.Equal(2, a.Add(client: 1));
         a.FailPower(3);
         if (entersView)
         {
-            a.Cluster.Filter = (to, _, m) => Tag(m) is not (MessageTag.Prepare or MessageTag.Commit)
-                && !(to == 2 && Tag(m) is MessageTag.NewView or MessageTag.PrePrepare);
+            a.Cluster.Filter = (to, _, m) => m.Tag() is not (MessageTag.Prepare or MessageTag.Commit)
+                && !(to == 2 && m.Tag() is MessageTag.NewView or MessageTag.PrePrepare);
             a.Boot(3);
             a.Replicas.Take(3).ToList().ForEach(r => r.LeaveView());
             for (int i = 0; i < 50 && !(a.Replicas[3].ViewActive && a.Replicas[3].View.Value > 0); i++)
@@ -165,7 +164,7 @@ public sealed class PowerFailureSafetyTests
             a.Work(1);
         }
         a.FailPower(0, 2, 3);
-        a.Cluster.Filter = (_, _, m) => receiptsArrive || Tag(m) != MessageTag.Receipt;
+        a.Cluster.Filter = (_, _, m) => receiptsArrive || !m.Is(MessageTag.Receipt);
         a.Boot(2, 3);
         _ = a.Add(timeoutMicros: 15 * Second);
         a.Boot(0);
@@ -189,7 +188,7 @@ public sealed class PowerFailureSafetyTests
                 Vote.Write(m, MessageTag.Committed, a.Founding.Format, default, claim.Seq, digest, claim.Replica);
                 a.Replicas[0].Keys.Authenticate(m.AsSpan(0, Vote.HeaderBytes), m.AsSpan(Vote.HeaderBytes));
             }
-            return to != 3 || !(Tag(m) == MessageTag.NewView || (Tag(m) == MessageTag.Committed && from == 2));
+            return to != 3 || !(m.Is(MessageTag.NewView) || (m.Is(MessageTag.Committed) && from == 2));
         };
         a.Replicas.Take(3).ToList().ForEach(r => r.LeaveView());
         a.Work(18);
@@ -219,7 +218,7 @@ public sealed class PowerFailureSafetyTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.FailPower(3);
         long allowed = 0;
-        a.Cluster.Filter = (_, from, m) => from != 0 || Tag(m) switch
+        a.Cluster.Filter = (_, from, m) => from != 0 || m.Tag() switch
         {
             MessageTag.PrePrepare or MessageTag.Prepare or MessageTag.Commit => BitConverter.ToInt64(m, 16) <= allowed,
             _ => true,
@@ -317,7 +316,7 @@ public sealed class PowerFailureSafetyTests
                 return from != 0;
             }
             return !drops(m) && !(from == 0
-                && Tag(m) is MessageTag.PrePrepare or MessageTag.Prepare or MessageTag.Commit or MessageTag.NewView);
+                && m.Tag() is MessageTag.PrePrepare or MessageTag.Prepare or MessageTag.Commit or MessageTag.NewView);
         };
     }
 

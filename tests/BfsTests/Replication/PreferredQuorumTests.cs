@@ -53,7 +53,7 @@ public sealed class PreferredQuorumTests
     }
 
     [Fact]
-    public void One_that_is_silent_costs_a_short_wait_once()
+    public void A_silent_replica_costs_a_short_wait_once()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Assert.All(TwoReads(cluster), Assert.NotNull);
@@ -107,7 +107,7 @@ public sealed class PreferredQuorumTests
 
     /// <summary>One of four may lie; and a period of failures is no latency sample.</summary>
     [Fact]
-    public void Nobody_is_waited_for_longer_than_others_need_nor_for_long()
+    public void A_replica_is_waited_for_no_longer_than_others_need_and_never_for_long()
     {
         var times = new ResultTimes(n: 4, weakQuorum: 2);
         times.Measured(0, 10_000_000);
@@ -121,7 +121,7 @@ public sealed class PreferredQuorumTests
     }
 
     [Fact]
-    public void One_that_answers_wrongly_costs_another_round_trip()
+    public void A_wrong_answer_costs_another_round_trip()
     {
         var liar = new Liar();
         int lying = -1;

@@ -32,7 +32,10 @@ internal sealed class RawClient(InMemoryCluster cluster, int client)
         byte[] secrets = new byte[_n * MacKey.KeyBytes];
         ulong counter = exchange.NextCounter();
         new TestEntropy(counter + 77).Fill(secrets);
-        Session = sameSession ? Session : counter;
+        if (!sameSession)
+        {
+            Session = counter;
+        }
         byte[] newKey = new byte[NewKey.SizeFor(_n)];
         exchange.Create(newKey, Id, counter, Session, secrets);
         for (int i = 0; i < _n; i++)

@@ -13,9 +13,6 @@ public sealed class ReadsAfterRollbackTests
     private static readonly byte[] Add = [(byte)'a', 0, 0];
     private static readonly byte[] Read = [(byte)'r', 0, 0];
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     [Fact]
     public void A_read_sees_no_less_than_was_executed_before_a_rollback()
     {
@@ -32,15 +29,15 @@ public sealed class ReadsAfterRollbackTests
         }
         cluster.Pass(50_000);
         // Only replica 3 prepares the next batch, and executes it tentatively.
-        cluster.Filter = (to, _, m) => !IsTag(m, MessageTag.Commit) && (to == 3 || !IsTag(m, MessageTag.Prepare));
+        cluster.Filter = (to, _, m) => !m.Is(MessageTag.Commit) && (to == 3 || !m.Is(MessageTag.Prepare));
         cluster.Clients[1].TryInvoke(Add, false, 100);
         cluster.Run();
         Assert.Equal((4L, 3L), (cluster.Replicas[3].LastExecuted.Value, cluster.Replicas[3].LastCommitted.Value));
 
         // The others decide on the next view without it; all that reaches it is that decision.
         cluster.Filter = (to, from, m) => from == 3 ? to > 3
-            : to != 3 || IsTag(m, MessageTag.ViewChange) || IsTag(m, MessageTag.ViewChangeAck)
-                || IsTag(m, MessageTag.NewView) || IsTag(m, MessageTag.Request);
+            : to != 3 || m.Is(MessageTag.ViewChange) || m.Is(MessageTag.ViewChangeAck)
+                || m.Is(MessageTag.NewView) || m.Is(MessageTag.Request);
         for (int i = 0; i < 3; i++)
         {
             cluster.Replicas[i].LeaveView();

@@ -46,7 +46,7 @@ public sealed class RecoveryTests
     [Theory]
     [InlineData(4)]
     [InlineData(7)]
-    public void It_ends_though_no_client_does_anything(int n)
+    public void A_recovery_ends_on_an_idle_cluster(int n)
     {
         using InMemoryCluster cluster = NewCluster(n);
         Invoke(cluster, 20);
@@ -68,7 +68,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void A_primary_costs_one_view_change_and_no_timeout()
+    public void The_recovery_of_a_primary_costs_one_view_change_and_no_timeout()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 3);
@@ -84,7 +84,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void A_backup_does_not_hand_over_and_its_leaving_moves_nobody()
+    public void The_recovery_of_a_backup_changes_no_view()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 1);
@@ -95,7 +95,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void It_ends_while_another_is_mute()
+    public void A_recovery_ends_while_another_replica_is_mute()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);
@@ -107,7 +107,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void All_may_recover_one_after_the_other()
+    public void All_replicas_may_recover_one_after_the_other()
     {
         using InMemoryCluster cluster = NewCluster();
         for (int i = 0; i < 8; i++)
@@ -172,15 +172,8 @@ public sealed class RecoveryTests
     public void A_key_of_a_client_that_may_be_known_to_others_is_not_taken_back()
     {
         using InMemoryCluster cluster = NewCluster();
-        var newKeys = new List<byte[]>();
-        cluster.Filter = (to, from, m) =>
-        {
-            if (to == 2 && from == Limits.FirstClientId && (MessageTag)m[0] == MessageTag.NewKey)
-            {
-                newKeys.Add(m);
-            }
-            return true;
-        };
+        List<byte[]> newKeys = cluster.Record(
+            (to, from, m) => to == 2 && from == Limits.FirstClientId && m.Is(MessageTag.NewKey));
         Invoke(cluster, 3);
         byte[] first = cluster.Clients[0].LastNewKey.ToArray();
         cluster.Restart(2, recover: true);
@@ -190,7 +183,7 @@ public sealed class RecoveryTests
         AssertRecovered(cluster, 2);
         // It asks for a new one, and then counts in this client's certificates again.
         cluster.Filter = (to, from, m) =>
-            (to != 3 && from != 3) && (to != 2 || (MessageTag)m[0] != MessageTag.NewKey || Note(m));
+            (to != 3 && from != 3) && (to != 2 || !m.Is(MessageTag.NewKey) || Note(m));
         bool Note(byte[] m)
         {
             newKeys.Add(m);
@@ -206,13 +199,13 @@ public sealed class RecoveryTests
 
     /// <summary>Between machines, a client's messages cannot be decrypted without its key.</summary>
     [Fact]
-    public void A_client_that_repeats_a_key_of_before_is_asked_for_another()
+    public void A_client_that_repeats_an_earlier_key_is_asked_for_another()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 3);
         cluster.Restart(2, recover: true);
         cluster.Filter = (to, from, m) =>
-            to != 2 || from < Limits.FirstClientId || (MessageTag)m[0] == MessageTag.NewKey;
+            to != 2 || from < Limits.FirstClientId || m.Is(MessageTag.NewKey);
         cluster.Pass(3_000_000);
         AssertRecovered(cluster, 2);
         byte[] before = cluster.Clients[0].LastNewKey.ToArray();
@@ -222,7 +215,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void Requests_for_it_are_served_at_a_limited_rate()
+    public void Recovery_requests_are_served_at_a_limited_rate()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 3);
@@ -261,7 +254,7 @@ public sealed class RecoveryTests
         {
             if (from == 2 && to == 1)
             {
-                repeated.Add((MessageTag)m[0]);
+                repeated.Add(m.Tag());
             }
             return true;
         };
@@ -314,7 +307,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void One_that_takes_too_long_is_noticed_by_the_others()
+    public void A_recovery_that_takes_too_long_is_noticed_by_the_other_replicas()
     {
         using InMemoryCluster cluster = new InMemoryCluster(c => c with
         {
@@ -325,7 +318,7 @@ public sealed class RecoveryTests
         }).Start();
         Invoke(cluster, 3);
         // Everything completes except the last checkpoint.
-        cluster.Filter = (_, _, m) => (MessageTag)m[0] != MessageTag.Checkpoint;
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Checkpoint);
         cluster.Restart(2, recover: true);
         cluster.Pass(4_000_000);
         Assert.Equal(0UL, cluster.Replicas[0].SlowRecoveries);

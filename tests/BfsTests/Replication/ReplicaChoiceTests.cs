@@ -8,7 +8,7 @@ public sealed class ReplicaChoiceTests
     private const ulong All = 0b1111;
 
     [Fact]
-    public void Those_who_answer_first_are_asked_until_all_are_asked_again()
+    public void The_first_replicas_to_answer_are_asked_until_all_are_asked_again()
     {
         var choice = new ReplicaChoice(4, 3);
         Assert.Equal(All, choice.NextReaders());
@@ -25,7 +25,7 @@ public sealed class ReplicaChoiceTests
     }
 
     [Fact]
-    public void Who_failed_is_not_preferred_while_others_are_enough()
+    public void A_failed_replica_is_not_preferred_while_the_others_suffice()
     {
         var choice = new ReplicaChoice(4, 3);
         choice.NextReplier(All);

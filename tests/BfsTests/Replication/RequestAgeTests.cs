@@ -237,7 +237,7 @@ public sealed class RequestAgeTests
     public void A_long_queue_that_is_served_in_order_ends_no_view()
     {
         using InMemoryCluster cluster = NewCluster(adjust: c => c with { MaxBatchRequests = 1, WindowSize = 1 });
-        var wire = new SlowWire(cluster, 200_000, (_, _, message) => message[0] == (byte)MessageTag.Prepare);
+        var wire = new SlowWire(cluster, 200_000, (_, _, message) => message.Is(MessageTag.Prepare));
         RawClient client = new RawClient(cluster, 1).Start();
         long before = cluster.Replicas[1].Counters.RequestsExecuted, began = cluster.NowMicros;
         for (int slot = 0; slot < Slots; slot++)
@@ -273,7 +273,7 @@ public sealed class RequestAgeTests
                 spoiled = [.. message[..^1], (byte)(message[^1] ^ 1)];
                 Repeat(Math.Min(copies, 1));
             }
-            return to != 0 || (MessageTag)message[0] is not (MessageTag.Request or MessageTag.Relay);
+            return to != 0 || message.Tag() is not (MessageTag.Request or MessageTag.Relay);
         };
         victim.Run(seconds: 25, until: () => victim.Completed > 0, each: () =>
         {
@@ -358,7 +358,7 @@ public sealed class RequestAgeTests
         };
     }
 
-    private static bool IsRequest(byte[] message) => (MessageTag)message[0] is MessageTag.Request or MessageTag.Relay;
+    private static bool IsRequest(byte[] message) => message.Tag() is MessageTag.Request or MessageTag.Relay;
 
     private static long HighestView(InMemoryCluster cluster) => cluster.Replicas.Max(r => r.View.Value);
 }

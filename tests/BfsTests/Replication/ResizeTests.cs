@@ -74,7 +74,7 @@ public sealed class ResizeTests : IDisposable
         _a.Work(30);
         // Either message would undo the tentative batch before the transfer.
         _a.Cluster.Filter = (to, _, message) =>
-            to != 3 || AdministeredCluster.Tag(message) is not (MessageTag.NewView or MessageTag.Committed);
+            to != 3 || message.Tag() is not (MessageTag.NewView or MessageTag.Committed);
         _a.PassCheckpoint();
         _a.Pass(3 * SecondMicros);
         Assert.Equal((true, Founding), (_a.Replicas[3].Counters.PagesFetched > 0, _services[3].SizeBytes));
@@ -190,7 +190,7 @@ public sealed class ResizeTests : IDisposable
         int votes = 0;
         _a.Cluster.Filter = (to, from, message) =>
         {
-            MessageTag tag = AdministeredCluster.Tag(message);
+            MessageTag tag = message.Tag();
             votes += from == 3 && tag == MessageTag.Prepare ? 1 : 0;
             // It would learn the batch, and exit.
             return to != 3 || tag != MessageTag.Committed;
@@ -205,7 +205,7 @@ public sealed class ResizeTests : IDisposable
     public void The_drive_continues_if_a_replica_fails_after_its_reservation()
     {
         LimitGrowth(3);
-        _a.Cluster.Filter = (_, from, message) => from != 2 || AdministeredCluster.Tag(message) == MessageTag.Request;
+        _a.Cluster.Filter = (_, from, message) => from != 2 || message.Is(MessageTag.Request);
         Make(ChangeOf.Size(Deeper));
         _a.Cluster.Ended.Add(2);
 
@@ -237,7 +237,7 @@ public sealed class ResizeTests : IDisposable
     {
         using var earlier = new AdministeredCluster(speaks: 8);
         earlier.Cluster.Filter = (_, from, message) =>
-            from == 0 || AdministeredCluster.Tag(message) != MessageTag.Request;
+            from == 0 || !message.Is(MessageTag.Request);
         earlier.Send(earlier.SignNext(ChangeOf.Size(Little)));
 
         Assert.All(earlier.Replicas, replica => Assert.Equal(Little, replica.MembersInForce.SizeBytes));
@@ -275,7 +275,7 @@ public sealed class ResizeTests : IDisposable
     private void ResizeAtReplica3Only()
     {
         _a.Work(1);
-        _a.Cluster.Filter = (to, _, message) => AdministeredCluster.Tag(message) switch
+        _a.Cluster.Filter = (to, _, message) => message.Tag() switch
         {
             MessageTag.Prepare => to == 3,
             MessageTag.ViewChange => false,

@@ -1,7 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
-using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
@@ -17,7 +16,7 @@ public sealed class RestartScenarioTests
         using var a = new AdministeredCluster(firstVersion: ProtocolVersion.Latest);
         a.Work(1);
         bool hearsCommits = false, isNeeded = false;
-        a.Cluster.Filter = (to, _, m) => Tag(m) switch
+        a.Cluster.Filter = (to, _, m) => m.Tag() switch
         {
             MessageTag.Commit or MessageTag.Committed => to != 3 || hearsCommits,
             MessageTag.Request => to != 2 || !isNeeded,
@@ -73,7 +72,7 @@ public sealed class RestartScenarioTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         // Only the second of two batches reaches the disks, and only as a vote of the backups.
         long first = a.Replicas[0].LastCommitted.Value + 1;
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.Prepare
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Prepare)
             && !(PrePrepare.TryParse(m, a.Founding.Format, out PrePrepare proposal) && proposal.Seq.Value == first);
         long lost = a.Begin('a', client: 1);
         a.Pass(10_000);
@@ -102,7 +101,7 @@ public sealed class RestartScenarioTests
         a.Boot(0, 1, 2);
         Assert.Equal(1, a.Read(client: 1));
         bool becomesStable = false;
-        a.Cluster.Filter = (to, _, m) => Tag(m) switch
+        a.Cluster.Filter = (to, _, m) => m.Tag() switch
         {
             MessageTag.Checkpoint => to != 3 && becomesStable,
             MessageTag.ViewChange or MessageTag.NewView => to != 3,
@@ -120,7 +119,7 @@ public sealed class RestartScenarioTests
         Assert.True(a.Replicas[3].LastCommitted.Value >= Period, a.ToString());
         Assert.Equal((1, 2), (a.CounterAt(0), a.CounterAt(3)));
 
-        a.Cluster.Filter = (to, _, m) => to != 3 || Tag(m) != MessageTag.Checkpoint;
+        a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint);
         a.Replicas.Take(3).ToList().ForEach(r => r.LeaveView());
         a.Pass(1_000_000);
         Assert.Equal((a.Replicas[0].View, 1), (a.Replicas[3].View, a.CounterAt(3)));

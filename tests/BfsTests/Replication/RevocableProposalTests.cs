@@ -65,7 +65,7 @@ public sealed class RevocableProposalTests
             {
                 cluster.Replicas[1].Step(valid, new SourceAddress((ulong)faulty.Id + 1));
             }
-            return (MessageTag)message[0] != MessageTag.Relay;
+            return !message.Is(MessageTag.Relay);
         };
         faulty.Send(faulty.Request(0, 1, s_small, wrong: Backups), PrimaryOnly);
         cluster.Invoke(s_small);
@@ -85,7 +85,7 @@ public sealed class RevocableProposalTests
         bool isSlow = true;
         cluster.Filter = (to, from, message) =>
         {
-            if (isSlow && from == 3 && (MessageTag)message[0] == MessageTag.Prepare)
+            if (isSlow && from == 3 && message.Is(MessageTag.Prepare))
             {
                 delayed.Add((to, message));
                 return false;
@@ -112,20 +112,16 @@ public sealed class RevocableProposalTests
     public void A_backup_waits_for_the_primarys_commit_of_a_revocable_proposal(bool restarts)
     {
         using InMemoryCluster cluster = WithOneBackupDown(n: 4);
-        int commits = 0;
-        cluster.Filter = (_, from, message) =>
-        {
-            var tag = (MessageTag)message[0];
-            commits += from != Primary && tag == MessageTag.Commit ? 1 : 0;
-            return from != Primary || tag is not (MessageTag.Commit or MessageTag.Committed);
-        };
+        List<byte[]> commits = cluster.Record(
+            (_, from, m) => from != Primary && m.Is(MessageTag.Commit),
+            passes: (_, from, m) => from != Primary || m.Tag() is not (MessageTag.Commit or MessageTag.Committed));
         cluster.Invoke(s_small);
         if (restarts)
         {
             RestartTwice(cluster, 1);
         }
         cluster.Pass(100_000);
-        Assert.Equal(0, commits);
+        Assert.Empty(commits);
         cluster.Filter = (_, _, _) => true;
         cluster.Pass(2 * Second);
         Assert.Single(cluster.Results[0].Completed);
@@ -137,19 +133,14 @@ public sealed class RevocableProposalTests
     {
         using InMemoryCluster cluster = WithRecentVotes();
         RawClient faulty = new RawClient(cluster, 1).Start();
-        int commits = 0;
-        cluster.Filter = (to, from, message) =>
-        {
-            var tag = (MessageTag)message[0];
-            commits += from == 1 && tag == MessageTag.Commit ? 1 : 0;
-            return tag != MessageTag.Prepare || (to == 1 && from == 2);
-        };
+        List<byte[]> commits = cluster.Record((_, from, message) => from == 1 && message.Is(MessageTag.Commit),
+            passes: (to, from, message) => !message.Is(MessageTag.Prepare) || (to == 1 && from == 2));
         faulty.Send(faulty.Request(0, 1, s_small, wrong: Backups), PrimaryOnly);
         cluster.Pass(100_000);
         Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
         RestartTwice(cluster, 1);
         cluster.Pass(100_000);
-        Assert.Equal(0, commits);
+        Assert.Empty(commits);
     }
 
     [Theory]

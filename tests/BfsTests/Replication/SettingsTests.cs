@@ -59,7 +59,7 @@ public sealed class SettingsTests : IDisposable
     public void A_recovery_raises_the_alarm_after_the_new_time()
     {
         Set("recoveryAlarmSeconds", 1);
-        _a.Cluster.Filter = (_, _, message) => AdministeredCluster.Tag(message) != MessageTag.Checkpoint;
+        _a.Cluster.Filter = (_, _, message) => !message.Is(MessageTag.Checkpoint);
         _a.Restart(3, recover: true);
         _a.Pass(4 * SecondMicros);
         Assert.Equal(1UL << 3, _a.Replicas[1].SlowRecoveries);
@@ -81,7 +81,7 @@ public sealed class SettingsTests : IDisposable
         var proposed = new HashSet<string>();
         _a.Cluster.Filter = (to, _, message) =>
         {
-            bool isProposal = AdministeredCluster.Tag(message) == MessageTag.PrePrepare;
+            bool isProposal = message.Is(MessageTag.PrePrepare);
             if (isProposal && to == 1)
             {
                 proposed.Add(Convert.ToHexString(message));

@@ -21,11 +21,11 @@ public sealed class SilentTests
         }
     }
 
-    private static bool IsVote(byte[] message) => (MessageTag)message[0] is MessageTag.PrePrepare or MessageTag.Prepare
+    private static bool IsVote(byte[] message) => message.Tag() is MessageTag.PrePrepare or MessageTag.Prepare
         or MessageTag.Commit or MessageTag.ViewChange or MessageTag.ViewChangeAck or MessageTag.NewView;
 
     [Fact]
-    public void It_votes_again_above_everything_it_can_have_voted_for()
+    public void A_silent_replica_votes_again_above_every_number_that_it_can_have_voted_for()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);
@@ -34,7 +34,7 @@ public sealed class SilentTests
         var voted = new List<long>();
         cluster.Filter = (_, from, m) =>
         {
-            if (from == 3 && (MessageTag)m[0] is MessageTag.Prepare or MessageTag.Commit)
+            if (from == 3 && m.Tag() is MessageTag.Prepare or MessageTag.Commit)
             {
                 voted.Add(BitConverter.ToInt64(m, 16));
             }
@@ -64,15 +64,10 @@ public sealed class SilentTests
         cluster.Pass(1_000_000);
         cluster.Restart(3);
         Assert.True(cluster.Replicas[3].IsSilent);
-        int votes = 0;
-        cluster.Filter = (_, from, m) =>
-        {
-            votes += from == 3 && IsVote(m) ? 1 : 0;
-            return true;
-        };
+        List<byte[]> votes = cluster.Record((_, from, m) => from == 3 && IsVote(m));
         cluster.Pass(1_000_000);
         Invoke(cluster, 2);
-        Assert.Equal(0, votes);
+        Assert.Empty(votes);
     }
 
     [Theory]
@@ -99,22 +94,18 @@ public sealed class SilentTests
         cluster.LoseLogAndRecover(3);
         cluster.LoseLog(3);
         cluster.Pass(1_000_000);
-        int votes = 0;
-        cluster.Filter = (to, from, m) =>
-        {
-            votes += from == 3 && IsVote(m) ? 1 : 0;
-            return to != 0 && from != 0;
-        };
+        List<byte[]> votes = cluster.Record((_, from, m) => from == 3 && IsVote(m),
+            passes: (to, from, _) => to != 0 && from != 0);
         long tag = cluster.Results[0].NextTag;
         _ = cluster.Invoke(Add);
         cluster.Pass(5_000_000);
         Assert.Equal(6, BitConverter.ToInt64(cluster.Results[0].Completed[tag]));
         Assert.Equal((1, true), (cluster.Replicas[3].View.Value, cluster.Replicas[3].ViewActive));
-        Assert.Equal(0, votes);
+        Assert.Empty(votes);
     }
 
     [Fact]
-    public void When_more_than_f_have_forgotten_they_go_on_with_what_they_have()
+    public void More_than_f_replicas_that_lost_votes_continue_with_what_they_have()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);
@@ -137,7 +128,7 @@ public sealed class SilentTests
     [InlineData(0, 10, 20, 3000)]
     [InlineData(0, 1000, 2000, 3000)]
     [InlineData(10, 10, 0, 110)]
-    public void When_the_power_failed_everywhere_they_go_on_however_they_start(int first, int second,
+    public void Replicas_continue_after_a_power_failure_of_all_however_they_start(int first, int second,
         int third, int fourth)
     {
         using InMemoryCluster cluster = NewCluster();
@@ -171,7 +162,7 @@ public sealed class SilentTests
     /// </summary>
     [Fact]
     [Trait("Category", "Slow")]
-    public void When_the_power_failed_everywhere_and_all_files_end_elsewhere_they_go_on()
+    public void Replicas_continue_after_a_power_failure_of_all_wherever_their_logs_end()
     {
         var random = new Random(7);
         for (int round = 0; round < TestSize.Of(15, longRun: 60); round++)
@@ -226,7 +217,7 @@ public sealed class SilentTests
 
     /// <summary>With two of four non-voting there is no quorum, and no way for them to resume voting.</summary>
     [Fact]
-    public void One_that_lost_its_power_speaks_again_before_the_next_loses_it_though_there_is_no_work()
+    public void A_replica_of_an_idle_cluster_votes_again_before_the_next_one_loses_power()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 3);
@@ -278,13 +269,13 @@ public sealed class SilentTests
 
     /// <summary>Its bound is then above all that the others have filled the log with.</summary>
     [Fact]
-    public void An_answer_that_comes_late_does_not_keep_it_silent()
+    public void A_late_answer_does_not_keep_a_replica_silent()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 3);
         int lost = 0;
         cluster.Filter = (to, from, m) =>
-            to != 3 || from != 1 || (MessageTag)m[0] != MessageTag.ReplyStable || lost++ > 0;
+            to != 3 || from != 1 || !m.Is(MessageTag.ReplyStable) || lost++ > 0;
         cluster.LoseLog(3);
         cluster.Pass(30_000_000);
         Assert.False(cluster.Replicas[3].IsSilent);
@@ -295,7 +286,7 @@ public sealed class SilentTests
     /// one would then complete a stale quorum.
     /// </summary>
     [Fact]
-    public void It_answers_no_reads()
+    public void A_silent_replica_answers_no_reads()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 3);
@@ -321,7 +312,7 @@ public sealed class SilentTests
         var questions = new List<(int To, byte[] Message)>();
         cluster.Filter = (to, from, m) =>
         {
-            if (from == 1 && (MessageTag)m[0] == MessageTag.QueryStable)
+            if (from == 1 && m.Is(MessageTag.QueryStable))
             {
                 questions.Add((to, m));
             }
@@ -343,7 +334,7 @@ public sealed class SilentTests
 
     /// <summary>It would report that nothing prepared at numbers for which this replica has lost its votes.</summary>
     [Fact]
-    public void What_it_would_have_said_in_silence_is_not_said_after_it_though_the_log_has_it()
+    public void A_view_change_that_was_held_back_in_silence_is_not_sent_afterwards()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);
@@ -358,7 +349,7 @@ public sealed class SilentTests
         var said = new List<long>();
         cluster.Filter = (_, from, m) =>
         {
-            if (from == 3 && (MessageTag)m[0] == MessageTag.ViewChange)
+            if (from == 3 && m.Is(MessageTag.ViewChange))
             {
                 Assert.True(ViewChange.TryParse(m, cluster.Config, out ViewChange viewChange));
                 said.Add(viewChange.StableCheckpoint.Value);

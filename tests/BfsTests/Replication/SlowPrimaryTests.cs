@@ -87,7 +87,7 @@ public sealed class SlowPrimaryTests
     /// The others are slower, and requests queue at the primary, whose window of batches in flight is full.
     /// </summary>
     [Fact]
-    public void That_others_vote_slowly_is_no_fault_of_the_primary()
+    public void Slow_votes_of_backups_are_not_blamed_on_the_primary()
     {
         using InMemoryCluster cluster = new InMemoryCluster(c => c with
         {
@@ -95,7 +95,7 @@ public sealed class SlowPrimaryTests
             MaxBatchRequests = 1,
             WindowSize = 1,
         }).Start();
-        var wire = new SlowWire(cluster, 1_000, (_, _, m) => m[0] == (byte)MessageTag.Prepare);
+        var wire = new SlowWire(cluster, 1_000, (_, _, m) => m.Is(MessageTag.Prepare));
         long WorkFor(int seconds)
         {
             long before = cluster.Results[0].Completed.Count;
@@ -169,7 +169,7 @@ public sealed class SlowPrimaryTests
     [Theory]
     [InlineData(0)]
     [InlineData(Clients / 2 - 1)]
-    public void That_clients_do_less_is_no_fault_of_the_primary_whatever_some_say(int complaining)
+    public void Lower_demand_is_not_blamed_on_the_primary_whatever_some_clients_say(int complaining)
     {
         var watch = new PrimaryWatch(4);
         long now = 0;
@@ -179,7 +179,7 @@ public sealed class SlowPrimaryTests
     }
 
     [Fact]
-    public void Nor_is_it_that_more_clients_wait_longer()
+    public void Longer_waits_of_more_clients_are_not_blamed_on_the_primary()
     {
         var watch = new PrimaryWatch(4);
         long now = 0;
@@ -192,7 +192,7 @@ public sealed class SlowPrimaryTests
     [Theory]
     [InlineData(20_000, 0)]
     [InlineData(4_000, 1)]
-    public void Nor_is_it_that_the_network_has_become_slower(long roundTripMicros, int changes)
+    public void A_slower_network_is_not_blamed_on_the_primary(long roundTripMicros, int changes)
     {
         long roundTrip = 200;
         var watch = new PrimaryWatch(4) { RoundTripMicros = _ => roundTrip };
@@ -207,7 +207,7 @@ public sealed class SlowPrimaryTests
     /// A late primary with an accomplice does not pass for a slow network; distant correct replicas do.
     /// </summary>
     [Fact]
-    public void The_network_is_as_fast_as_the_nearest_replicas_say_of_which_one_is_correct()
+    public void The_round_trip_is_that_of_the_nearest_replicas_that_include_a_correct_one()
     {
         ClusterConfig config = new() { Replicas = new ReplicaInfo[7], Clients = [] };
         long[] micros = [90_000, 0, 80_000, 300, 200, 400, 500];
@@ -219,7 +219,7 @@ public sealed class SlowPrimaryTests
 
     /// <summary>A client with occasional requests also waits for the primary, but for little time in total.</summary>
     [Fact]
-    public void Nor_is_it_that_there_is_little_to_do()
+    public void A_light_load_is_not_blamed_on_the_primary()
     {
         var watch = new PrimaryWatch(4);
         long now = 0;
@@ -230,7 +230,7 @@ public sealed class SlowPrimaryTests
 
     /// <summary>Requests of 60 KB take longer than small ones, above all over a network.</summary>
     [Fact]
-    public void Nor_is_it_that_large_files_and_small_ones_are_written_by_turns()
+    public void Alternating_large_and_small_requests_are_not_blamed_on_the_primary()
     {
         var watch = new PrimaryWatch(4);
         long now = 0;

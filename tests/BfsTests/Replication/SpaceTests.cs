@@ -27,7 +27,7 @@ public sealed class SpaceTests
     private static long Limit(InMemoryCluster cluster) => BitConverter.ToInt64(cluster.Invoke([1]));
 
     [Fact]
-    public void It_takes_two_of_four_to_limit_the_service()
+    public void Two_of_four_replicas_are_needed_to_limit_the_service()
     {
         using InMemoryCluster cluster = NewCluster();
         Say(cluster, 3, 0);

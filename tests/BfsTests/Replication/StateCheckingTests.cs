@@ -216,7 +216,7 @@ public sealed class StateCheckingTests
         var prepared = new List<long>();
         cluster.Filter = (_, from, m) =>
         {
-            if (from == 2 && m[0] == (byte)MessageTag.ViewChange
+            if (from == 2 && m.Is(MessageTag.ViewChange)
                 && ViewChange.TryParse(m, cluster.Config, out ViewChange message))
             {
                 Assert.Equal(40, message.StableCheckpoint.Value);
@@ -259,7 +259,7 @@ public sealed class StateCheckingTests
         }
         Assert.Equal(8, cluster.Replicas[0].StableCheckpoint.Value);
         cluster.Replicas[0].RestartLog();
-        cluster.Filter = (to, _, m) => to != 0 || (MessageTag)m[0] != MessageTag.Checkpoint;
+        cluster.Filter = (to, _, m) => to != 0 || !m.Is(MessageTag.Checkpoint);
         cluster.Restart(0);
         cluster.Pass(2_000_000);
         Assert.Equal((9, 0), (cluster.Replicas[0].LastCommitted.Value, cluster.Replicas[0].StableCheckpoint.Value));

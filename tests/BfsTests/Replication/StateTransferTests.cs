@@ -35,8 +35,6 @@ public sealed class StateTransferTests
         return cluster.Replicas[Late].TransferTarget;
     }
 
-    private static bool Is(byte[] message, MessageTag tag) => message[0] == (byte)tag;
-
     /// <summary>
     /// The log has 16 entries. While the commit of #5 waits to be piggybacked, a state transfer completes, and #21
     /// reuses the entry of #5.
@@ -49,12 +47,12 @@ public sealed class StateTransferTests
         var held = new List<(int From, byte[] Message)>();
         cluster.Filter = (to, from, m) =>
         {
-            if (to != Late || Is(m, MessageTag.Checkpoint) || Is(m, MessageTag.MetaData)
-                || Is(m, MessageTag.PrePrepare))
+            if (to != Late || m.Is(MessageTag.Checkpoint) || m.Is(MessageTag.MetaData)
+                || m.Is(MessageTag.PrePrepare))
             {
                 return true;
             }
-            if (Is(m, MessageTag.Data) || (Is(m, MessageTag.Prepare) && held.Count < 2))
+            if (m.Is(MessageTag.Data) || (m.Is(MessageTag.Prepare) && held.Count < 2))
             {
                 held.Add((from, m));
             }
@@ -66,10 +64,10 @@ public sealed class StateTransferTests
         var votes = new List<(MessageTag, long)>();
         cluster.Filter = (to, from, m) =>
         {
-            if (from == Late && to == 0 && (Is(m, MessageTag.Prepare) || Is(m, MessageTag.Commit))
-                && Vote.TryParse(m, (MessageTag)m[0], cluster.Config.Format, out Vote vote))
+            if (from == Late && to == 0 && (m.Is(MessageTag.Prepare) || m.Is(MessageTag.Commit))
+                && Vote.TryParse(m, m.Tag(), cluster.Config.Format, out Vote vote))
             {
-                votes.Add(((MessageTag)m[0], vote.Seq.Value));
+                votes.Add((m.Tag(), vote.Seq.Value));
             }
             return true;
         };
@@ -96,13 +94,13 @@ public sealed class StateTransferTests
         int forged = 0, askedAfterwards = 0;
         cluster.Filter = (to, from, m) =>
         {
-            if (from == 1 && to == Late && Is(m, MessageTag.MetaData))
+            if (from == 1 && to == Late && m.Is(MessageTag.MetaData))
             {
                 m[MetaData.HeaderBytes] += 3;
                 m[MetaData.HeaderBytes + Digest.SizeBytes] -= 3;
                 forged++;
             }
-            askedAfterwards += to == 1 && from == Late && forged > 0 && Is(m, MessageTag.Fetch) ? 1 : 0;
+            askedAfterwards += to == 1 && from == Late && forged > 0 && m.Is(MessageTag.Fetch) ? 1 : 0;
             return true;
         };
         cluster.Pass(3_000_000);
@@ -121,7 +119,7 @@ public sealed class StateTransferTests
         var passed = new HashSet<byte[]>(ReferenceEqualityComparer.Instance);
         cluster.Filter = (to, from, m) =>
         {
-            if (to != Late || !(Is(m, MessageTag.MetaData) || Is(m, MessageTag.Data)) || passed.Remove(m))
+            if (to != Late || !(m.Is(MessageTag.MetaData) || m.Is(MessageTag.Data)) || passed.Remove(m))
             {
                 return true;
             }
@@ -144,7 +142,7 @@ public sealed class StateTransferTests
         using InMemoryCluster cluster = NewCluster();
         cluster.Filter = (to, from, m) =>
         {
-            if (from == 2 && to == Late && Is(m, MessageTag.Data))
+            if (from == 2 && to == Late && m.Is(MessageTag.Data))
             {
                 m[^1] ^= 1;
             }
@@ -158,7 +156,7 @@ public sealed class StateTransferTests
 
     /// <summary>Pitfall 29: the work is shared.</summary>
     [Fact]
-    public void All_who_have_the_checkpoint_send_parts_of_it()
+    public void All_holders_of_the_checkpoint_send_parts_of_it()
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Filter = (_, _, _) => true;
@@ -187,7 +185,7 @@ public sealed class StateTransferTests
         bool releasing = false;
         cluster.Filter = (to, from, m) =>
         {
-            if (to == Late && Is(m, MessageTag.Data) && !releasing)
+            if (to == Late && m.Is(MessageTag.Data) && !releasing)
             {
                 held[from].Enqueue(m);
                 return false;
@@ -225,7 +223,7 @@ public sealed class StateTransferTests
     {
         using InMemoryCluster cluster = NewCluster();
         // Its FETCHes arrive but the answers do not, so the transfer never ends.
-        cluster.Filter = (to, _, m) => to != Late || !Is(m, MessageTag.Data);
+        cluster.Filter = (to, _, m) => to != Late || !m.Is(MessageTag.Data);
         SeqNum target = TransferBegins(cluster);
         Assert.True(cluster.Pages[0].HasCheckpoint(target));
         // Before it asks for a later one.
@@ -254,10 +252,10 @@ public sealed class StateTransferTests
     public void A_transfer_goes_on_through_a_view_change_and_its_replica_enters_the_view()
     {
         using InMemoryCluster cluster = NewCluster();
-        cluster.Filter = (to, _, m) => to != Late || !Is(m, MessageTag.Data);
+        cluster.Filter = (to, _, m) => to != Late || !m.Is(MessageTag.Data);
         TransferBegins(cluster);
         bool dataFlows = false;
-        cluster.Filter = (to, from, m) => to != 0 && from != 0 && (dataFlows || to != Late || !Is(m, MessageTag.Data));
+        cluster.Filter = (to, from, m) => to != 0 && from != 0 && (dataFlows || to != Late || !m.Is(MessageTag.Data));
         long tag = cluster.Results[0].NextTag;
         _ = cluster.Invoke(FillingService.Range(0, 1, 99));
         cluster.Pass(3_000_000);
@@ -295,18 +293,14 @@ public sealed class StateTransferTests
     public void A_FETCH_flood_is_answered_within_bounds()
     {
         using InMemoryCluster cluster = NewCluster();
-        byte[]? fetch = null;
-        cluster.Filter = (to, from, m) =>
-        {
-            // Its MAC is for one of them.
-            fetch = to == 1 && from == Late && Is(m, MessageTag.Fetch) && BitConverter.ToUInt64(m, 32) != 0 ? m : fetch;
-            return true;
-        };
+        // Its MAC is for one of them.
+        List<byte[]> fetches = cluster.Record(
+            (to, from, m) => to == 1 && from == Late && m.Is(MessageTag.Fetch) && BitConverter.ToUInt64(m, 32) != 0);
         cluster.Pass(3_000_000);
         long before = cluster.Replicas[1].Counters.PagesSent;
         for (int i = 0; i < 5_000; i++)
         {
-            cluster.Inject(1, Late, fetch!);
+            cluster.Inject(1, Late, fetches[^1]);
         }
         cluster.Run();
         Assert.InRange(cluster.Replicas[1].Counters.PagesSent - before, 1, 2_048);
@@ -314,7 +308,7 @@ public sealed class StateTransferTests
         // A replica that keeps fetching soon has the whole state, and then needs only the changes.
         for (int i = 0; i < 2_000; i++)
         {
-            cluster.Inject(1, Late, fetch!);
+            cluster.Inject(1, Late, fetches[^1]);
             cluster.Pass(1_000, 1_000);
         }
         Assert.InRange(cluster.Replicas[1].Counters.PagesSent - before, Pages, 12_000);

@@ -28,7 +28,7 @@ public sealed class SurvivorTests
     }
 
     [Fact]
-    public void They_wait_for_a_survivor_that_is_ahead_however_long_its_batches_take()
+    public void Blank_replicas_wait_for_a_survivor_that_is_ahead_however_long_its_batches_take()
     {
         using InMemoryCluster cluster = WithSurvivor(operations: 5, leavesView: false);
         cluster.Filter = (_, _, message) => BitConverter.ToUInt16(message) != (ushort)BfsCore.Messages.MessageTag.Batch;
@@ -40,7 +40,7 @@ public sealed class SurvivorTests
     }
 
     [Fact]
-    public void They_do_not_wait_for_ever_for_a_replica_that_is_gone()
+    public void Blank_replicas_do_not_wait_for_ever_for_a_replica_that_is_gone()
     {
         using InMemoryCluster cluster = WithSurvivor(operations: 5, leavesView: false);
         cluster.Pass(70 * Second, stepMicros: Second / 10);
@@ -82,7 +82,7 @@ public sealed class SurvivorTests
         }
         // Keys that were wrapped for the predecessor are of no use to the successor.
         a.Cluster.Filter = (to, from, message) => to != Survivor || from > Survivor || a.MemberFiles[from].Count > 0
-            || AdministeredCluster.Tag(message) != BfsCore.Messages.MessageTag.NewKey;
+            || message.Tag() != BfsCore.Messages.MessageTag.NewKey;
         for (int i = 0; i < Survivor && hasNewAddress; i++)
         {
             a.Cluster.RequiredHosts[(i, Survivor)] = a.Changes[^1].Host;

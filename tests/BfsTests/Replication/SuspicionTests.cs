@@ -26,13 +26,10 @@ public sealed class SuspicionTests
         return data;
     }
 
-    internal static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     /// <summary>Breaks the MACs of client 0 for the replicas in the set; optionally it never signs either.</summary>
     private static Func<int, int, byte[], bool> Attack(int wrong, bool signs) => (to, from, m) =>
     {
-        if (from != Limits.FirstClientId || !IsTag(m, MessageTag.Request)
+        if (from != Limits.FirstClientId || !m.Is(MessageTag.Request)
             || !Request.TryParse(m, MessageFormat.Macs(4), out Request request))
         {
             return true;
@@ -144,19 +141,19 @@ public sealed class SuspicionTests
     }
 
     [Fact]
-    public void What_was_proposed_anew_survives_the_primary()
+    public void A_reproposed_batch_survives_the_primary()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         RawClient liar = new RawClient(cluster, 1).Start();
         // The re-proposal prepares, and its commits are lost with the primary.
-        cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Commit) && !IsTag(m, MessageTag.Reply);
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Commit) && !m.Is(MessageTag.Reply);
         liar.Send(liar.Request(0, 1, Add, wrong: 0b1110), to: 0b0001);
         Assert.True(cluster.Clients[0].TryInvoke(Add, false, 1));
         cluster.Pass(100_000);
         Assert.Equal(1, cluster.Replicas[0].Counters.ProposedAnew);
         Assert.All(cluster.Replicas, r => Assert.Equal(1, r.Counters.RequestsExecuted));
         cluster.Filter = (to, from, m) => to != 0 && from != 0
-            && (!(IsTag(m, MessageTag.Commit) || IsTag(m, MessageTag.Committed)) || cluster.Replicas[1].View.Value > 0);
+            && (!(m.Is(MessageTag.Commit) || m.Is(MessageTag.Committed)) || cluster.Replicas[1].View.Value > 0);
         cluster.Pass(5_000_000);
         Assert.Single(cluster.Results[0].Completed);
         cluster.Filter = (_, _, _) => true;
@@ -172,7 +169,7 @@ public sealed class SuspicionTests
         RawClient liar = new RawClient(cluster, 1).Start();
         liar.Send(liar.Request(0, 1, Add, wrong: 0b1110), to: 0b0001);
         Assert.True(cluster.Clients[0].TryInvoke(Add, false, 1));
-        cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Prepare);
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Prepare);
         cluster.Pass(100_000);
         Assert.Equal(1, cluster.Replicas[0].Counters.ProposedAnew);
         cluster.Replicas[0].RestartLog();
@@ -180,7 +177,7 @@ public sealed class SuspicionTests
         int named = 0;
         cluster.Filter = (_, from, m) =>
         {
-            if (from == 0 && IsTag(m, MessageTag.ViewChange)
+            if (from == 0 && m.Is(MessageTag.ViewChange)
                 && ViewChange.TryParse(m, cluster.Config, out ViewChange left))
             {
                 int first = 0;
@@ -190,7 +187,7 @@ public sealed class SuspicionTests
                 }
                 named = Math.Max(named, first);
             }
-            return !IsTag(m, MessageTag.Prepare) || cluster.Replicas[0].View.Value > 0;
+            return !m.Is(MessageTag.Prepare) || cluster.Replicas[0].View.Value > 0;
         };
         cluster.Pass(20_000_000);
         Assert.Equal(2, named);
@@ -223,7 +220,7 @@ public sealed class SuspicionTests
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         RawClient client = new RawClient(cluster, 1).Start();
         cluster.Filter = (to, from, m) =>
-            to != 0 || !(IsTag(m, MessageTag.Relay) || IsTag(m, MessageTag.Request)) || from == Limits.FirstClientId;
+            to != 0 || !(m.Is(MessageTag.Relay) || m.Is(MessageTag.Request)) || from == Limits.FirstClientId;
         client.Send(client.Request(0, 1, Add, wrong: 0b1001, signature: true));
         for (int i = 0; i < 12; i++)
         {
@@ -236,7 +233,7 @@ public sealed class SuspicionTests
     }
 
     [Fact]
-    public void With_a_silent_backup_such_a_client_ends_one_view_and_no_more()
+    public void A_client_with_wrong_macs_ends_only_one_view_while_a_backup_is_silent()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         cluster.Filter = (_, from, _) => from != 3;

@@ -21,9 +21,6 @@ public sealed class TentativeReadTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
     private IEnumerable<(long Executed, long Committed)> Numbers =>
         _cluster.Replicas.Select(r => (r.LastExecuted.Value, r.LastCommitted.Value));
 
@@ -35,15 +32,10 @@ public sealed class TentativeReadTests : IDisposable
     [Fact]
     public void A_read_after_a_write_needs_no_commits()
     {
-        int commits = 0;
-        _cluster.Filter = (_, _, m) =>
-        {
-            commits += IsTag(m, MessageTag.Commit) ? 1 : 0;
-            return true;
-        };
+        List<byte[]> commits = _cluster.Record((_, _, m) => m.Is(MessageTag.Commit));
         _cluster.Invoke(Add);
         Assert.Equal(1, BitConverter.ToInt64(_cluster.Invoke(Read, readOnly: true)!));
-        Assert.Equal(0, commits);
+        Assert.Empty(commits);
         Assert.All(Numbers, n => Assert.Equal((1, 0), n));
     }
 
@@ -53,7 +45,7 @@ public sealed class TentativeReadTests : IDisposable
     private void Divide()
     {
         _cluster.Invoke(Add);
-        _cluster.Filter = (to, _, m) => to is 0 or 1 || to >= Limits.FirstClientId || !IsTag(m, MessageTag.Prepare);
+        _cluster.Filter = (to, _, m) => to is 0 or 1 || to >= Limits.FirstClientId || !m.Is(MessageTag.Prepare);
         _cluster.Clients[1].TryInvoke(Add, false, 1);
         _cluster.Run();
         Assert.Equal([(2, 1), (2, 1), (1, 1), (1, 1)], Numbers);
@@ -79,14 +71,14 @@ public sealed class TentativeReadTests : IDisposable
 
     /// <summary>So that a faulty replica cannot make the client retry forever.</summary>
     [Fact]
-    public void Who_was_asked_for_committed_state_is_not_heard_with_another()
+    public void A_tentative_reply_to_a_read_of_committed_state_is_ignored()
     {
         Divide();
         List<(int To, int From, byte[] Bytes)> tentative = [];
         Func<int, int, byte[], bool> divided = _cluster.Filter;
         _cluster.Filter = (to, from, m) =>
         {
-            if (from is 0 or 1 && to >= Limits.FirstClientId && IsTag(m, MessageTag.Reply))
+            if (from is 0 or 1 && to >= Limits.FirstClientId && m.Is(MessageTag.Reply))
             {
                 tentative.Add((to, from, m));
             }
@@ -107,7 +99,7 @@ public sealed class TentativeReadTests : IDisposable
     public void While_the_next_batch_is_coming_a_read_waits_for_commits()
     {
         _cluster.Invoke(Add);
-        _cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Prepare) && !IsTag(m, MessageTag.Commit);
+        _cluster.Filter = (_, _, m) => !m.Is(MessageTag.Prepare) && !m.Is(MessageTag.Commit);
         _cluster.Clients[1].TryInvoke(Add, false, 1);
         _cluster.Run();
         Assert.All(Numbers, n => Assert.Equal((1, 0), n));
@@ -119,7 +111,7 @@ public sealed class TentativeReadTests : IDisposable
     }
 
     [Fact]
-    public void Who_has_left_the_view_answers_no_reads_of_it_before_they_have_committed()
+    public void A_replica_that_has_left_the_view_answers_no_reads_before_its_batches_have_committed()
     {
         _cluster.Invoke(Add);
         _cluster.Filter = (to, from, _) => to >= Limits.FirstClientId || from >= Limits.FirstClientId;
@@ -142,7 +134,7 @@ public sealed class TentativeReadTests : IDisposable
         Func<int, int, byte[], bool> divided = _cluster.Filter;
         _cluster.Filter = (to, from, m) =>
         {
-            if (IsTag(m, MessageTag.Commit))
+            if (m.Is(MessageTag.Commit))
             {
                 committed.Add(from);
             }
@@ -154,7 +146,7 @@ public sealed class TentativeReadTests : IDisposable
 
     /// <summary>Such a read after the last batch predicts one after this batch.</summary>
     [Fact]
-    public void Where_reads_in_committed_state_come_between_batches_commits_do_not_wait()
+    public void Commits_do_not_wait_when_reads_of_committed_state_come_between_batches()
     {
         Divide();
         _cluster.Invoke(Read, readOnly: true);
@@ -162,7 +154,7 @@ public sealed class TentativeReadTests : IDisposable
         _cluster.Pass(1_000_000);
         long before = _cluster.Replicas[0].LastCommitted.Value;
         // Lost on its way to everybody, and sent again: then it is to be executed in committed state.
-        _cluster.Filter = (to, _, m) => to >= Limits.FirstClientId || !IsTag(m, MessageTag.Request);
+        _cluster.Filter = (to, _, m) => to >= Limits.FirstClientId || !m.Is(MessageTag.Request);
         Assert.Null(_cluster.Invoke(Read, readOnly: true));
         _cluster.Filter = (_, _, _) => true;
         _cluster.Pass(200_000);

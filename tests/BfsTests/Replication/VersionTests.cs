@@ -61,7 +61,7 @@ public sealed class VersionTests
 
     /// <summary>Every later build must understand them.</summary>
     [Fact]
-    public void What_replicas_say_of_their_versions_is_frozen()
+    public void The_version_announcement_is_frozen()
     {
         byte[] statement = new byte[VersionStatement.SizeBytes];
         VersionStatement.Write(statement, 0x0102, 0x0304);
@@ -70,7 +70,7 @@ public sealed class VersionTests
     }
 
     [Fact]
-    public void They_go_over_when_the_last_one_has_a_build_that_can()
+    public void Replicas_switch_versions_when_the_last_one_has_a_build_that_can()
     {
         using InMemoryCluster cluster = NewCluster(Old);
         for (int replica = 0; replica < 4; replica++)
@@ -97,7 +97,7 @@ public sealed class VersionTests
     }
 
     [Fact]
-    public void One_that_says_nothing_keeps_the_others_from_it_and_one_that_lies_cannot_speak_for_it()
+    public void A_silent_replica_prevents_a_switch_and_a_liar_cannot_speak_for_it()
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Speaks[3] = 0;
@@ -115,7 +115,7 @@ public sealed class VersionTests
     }
 
     [Fact]
-    public void One_that_went_back_to_an_earlier_build_before_the_change_is_not_taken_at_its_former_word()
+    public void A_replica_that_was_downgraded_before_the_switch_is_not_taken_at_its_former_word()
     {
         using InMemoryCluster cluster = NewCluster();
         Install(cluster, 2, Old);
@@ -141,7 +141,7 @@ public sealed class VersionTests
     [Theory]
     [InlineData(1)]
     [InlineData(30)]
-    public void One_that_goes_back_to_an_earlier_build_after_the_change_says_so_and_its_files_stay_whole(int batches)
+    public void A_replica_that_is_downgraded_after_the_switch_says_so_and_keeps_its_files_whole(int batches)
     {
         using InMemoryCluster cluster = NewCluster();
         Used(cluster);
@@ -175,7 +175,7 @@ public sealed class VersionTests
 
     /// <summary>The key that it had then counts, whatever its key is now.</summary>
     [Fact]
-    public void What_a_replica_said_before_it_was_replaced_is_executed_again_after_that()
+    public void The_announcement_of_a_replaced_replica_is_replayed_after_its_replacement()
     {
         using var administrator = new KeySigner(InMemoryCluster.NewKeyPair(), () => 1);
         using InMemoryCluster cluster = NewCluster(New, administrator.PublicKey);

@@ -11,33 +11,18 @@ public sealed class ViewChangeTests
 
     private static long Value(byte[]? result) => BitConverter.ToInt64(Assert.IsType<byte[]>(result));
 
-    private static bool IsTag(byte[] message, MessageTag tag) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
-
-    /// <summary>Invokes and lets time pass until there is a result.</summary>
-    private static long Await(InMemoryCluster cluster, long maxMicros = 20_000_000)
-    {
-        long tag = cluster.Results[0].NextTag;
-        cluster.Invoke(Add);
-        for (long waited = 0; waited < maxMicros && !cluster.Results[0].Completed.ContainsKey(tag); waited += 20_000)
-        {
-            cluster.Pass(20_000);
-        }
-        return Value(cluster.Results[0].Completed.GetValueOrDefault(tag));
-    }
-
     [Fact]
     public void A_dead_primary_is_replaced()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         for (int i = 1; i <= 5; i++)
         {
-            Assert.Equal(i, Await(cluster));
+            Assert.Equal(i, cluster.Add());
         }
         cluster.Filter = (to, from, _) => to != 0 && from != 0;
         for (int i = 6; i <= 12; i++)
         {
-            Assert.Equal(i, Await(cluster));
+            Assert.Equal(i, cluster.Add());
         }
         Assert.All(cluster.Replicas.Skip(1), r =>
             Assert.Equal((1, true, 1L), (r.View.Value, r.ViewActive, r.Counters.ViewChanges)));
@@ -48,18 +33,18 @@ public sealed class ViewChangeTests
     /// primary. That would need every replica's vote, and the old primary is mute.
     /// </summary>
     [Fact]
-    public void What_a_sender_of_a_batch_makes_up_beside_it_is_not_believed()
+    public void Forged_flags_of_a_retransmitted_batch_are_not_believed()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         int made = 0;
         cluster.Settle = false;
-        cluster.Filter = (to, _, m) => to != 3 && !IsTag(m, MessageTag.Commit);
+        cluster.Filter = (to, _, m) => to != 3 && !m.Is(MessageTag.Commit);
         Assert.Equal(2, Value(cluster.Invoke(Add)));
         cluster.Settle = true;
         cluster.Filter = (to, from, m) =>
         {
-            if (to == 3 && IsTag(m, MessageTag.Batch))
+            if (to == 3 && m.Is(MessageTag.Batch))
             {
                 Span<byte> prePrepare = m.AsSpan(BatchMessage.HeaderBytes + 4);
                 prePrepare[2] |= (byte)PrePrepareFlags.Anew;
@@ -68,7 +53,7 @@ public sealed class ViewChangeTests
             }
             return to != 0 && from != 0;
         };
-        Assert.Equal(3, Await(cluster));
+        Assert.Equal(3, cluster.Add());
         Assert.NotEqual(0, made);
         Assert.All(cluster.Replicas.Skip(1), r => Assert.Equal((1, 1L), (r.View.Value, r.Counters.ViewChanges)));
     }
@@ -77,12 +62,12 @@ public sealed class ViewChangeTests
     public void The_old_primary_comes_back_into_the_new_view()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         cluster.Filter = (to, from, _) => to != 0 && from != 0;
-        Assert.Equal(2, Await(cluster));
+        Assert.Equal(2, cluster.Add());
         cluster.Filter = (_, _, _) => true;
         cluster.Pass(5_000_000);
-        Assert.Equal(3, Await(cluster));
+        Assert.Equal(3, cluster.Add());
         cluster.Pass(2_000_000);
         Assert.All(cluster.Replicas, r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
         Assert.All(cluster.Replicas, r => Assert.Equal(3, r.LastCommitted.Value));
@@ -103,7 +88,7 @@ public sealed class ViewChangeTests
             dead = (int)(cluster.Replicas.Max(r => r.View.Value) % n);
             for (int i = 0; i < 7; i++)
             {
-                Assert.Equal(++value, Await(cluster, 60_000_000));
+                Assert.Equal(++value, cluster.Add(60_000_000));
             }
             dead = -1;
             cluster.Pass(6_000_000);
@@ -113,18 +98,18 @@ public sealed class ViewChangeTests
     }
 
     [Fact]
-    public void What_prepared_somewhere_is_proposed_again()
+    public void A_batch_that_prepared_at_one_replica_is_proposed_again()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         // The batch prepares at replica 1 alone, which executes it tentatively; then the primary dies.
-        cluster.Filter = (to, _, m) => !(IsTag(m, MessageTag.Prepare) && to != 1) && !IsTag(m, MessageTag.Commit);
+        cluster.Filter = (to, _, m) => !(m.Is(MessageTag.Prepare) && to != 1) && !m.Is(MessageTag.Commit);
         cluster.Invoke(Add);
         Assert.Equal(2, cluster.Replicas[1].LastExecuted.Value);
         cluster.Filter = (to, from, _) => to != 0 && from != 0;
         cluster.Pass(10_000_000);
         Assert.Equal(2, Value(cluster.Results[0].Completed[2]));
-        Assert.Equal(3, Await(cluster));
+        Assert.Equal(3, cluster.Add());
         Assert.All(cluster.Replicas, r => Assert.Equal(0, r.Counters.Rollbacks));
         Assert.All(cluster.Replicas.Skip(1), r => Assert.True(r.Counters.RequestsExecuted == 3));
     }
@@ -133,24 +118,24 @@ public sealed class ViewChangeTests
     public void A_tentative_execution_that_the_new_view_does_not_know_is_undone()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         cluster.Pass(10_000);
         // Prepared at replica 3 alone, which is then out of reach while the others go on without that batch.
         cluster.Filter = (to, _, m) =>
-            !(IsTag(m, MessageTag.Prepare) && to != 3) && !IsTag(m, MessageTag.Commit) && !IsTag(m, MessageTag.Reply);
+            !(m.Is(MessageTag.Prepare) && to != 3) && !m.Is(MessageTag.Commit) && !m.Is(MessageTag.Reply);
         cluster.Clients[0].TryInvoke(Add, false, 100);
         cluster.Run();
         Assert.Equal(2, cluster.Replicas[3].LastExecuted.Value);
-        cluster.Filter = (to, from, m) => to != 3 && from != 3 && !(from == 0 && IsTag(m, MessageTag.PrePrepare))
-            && !IsTag(m, MessageTag.Prepare) && !(IsTag(m, MessageTag.Commit) || from == Limits.FirstClientId);
+        cluster.Filter = (to, from, m) => to != 3 && from != 3 && !(from == 0 && m.Is(MessageTag.PrePrepare))
+            && !m.Is(MessageTag.Prepare) && !(m.Is(MessageTag.Commit) || from == Limits.FirstClientId);
         cluster.Clients[1].TryInvoke([(byte)'a', 5, 0], false, 100);
         cluster.Pass(400_000);
         cluster.Filter = (to, from, m) =>
-            to != 3 && from != 3 && !(from == 0 && IsTag(m, MessageTag.PrePrepare)) && from != Limits.FirstClientId;
+            to != 3 && from != 3 && !(from == 0 && m.Is(MessageTag.PrePrepare)) && from != Limits.FirstClientId;
         cluster.Pass(10_000_000);
         cluster.Filter = (_, _, _) => true;
         cluster.Pass(20_000_000);
-        Assert.Equal(3, Await(cluster) - (cluster.Results[0].Completed.ContainsKey(100) ? 1 : 0));
+        Assert.Equal(3, cluster.Add() - (cluster.Results[0].Completed.ContainsKey(100) ? 1 : 0));
         cluster.Pass(5_000_000);
         Assert.Single(cluster.Replicas.Select(r => r.LastCommitted).Distinct());
         Assert.All(cluster.Pages, p => Assert.Equal(cluster.Pages[0].CheckpointDigest(cluster.Pages[0].LastCheckpoint),
@@ -161,11 +146,11 @@ public sealed class ViewChangeTests
     /// Messages from just before its link failed do not show that the others could change the view with it.
     /// </summary>
     [Fact]
-    public void Who_is_cut_off_in_the_middle_of_a_batch_stays_in_its_view()
+    public void A_replica_that_is_cut_off_in_the_middle_of_a_batch_stays_in_its_view()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        Assert.Equal(1, Await(cluster));
-        cluster.Filter = (to, _, m) => to != 3 || IsTag(m, MessageTag.PrePrepare) || IsTag(m, MessageTag.Prepare);
+        Assert.Equal(1, cluster.Add());
+        cluster.Filter = (to, _, m) => to != 3 || m.Is(MessageTag.PrePrepare) || m.Is(MessageTag.Prepare);
         for (int i = 0; i < 5; i++)
         {
             cluster.Invoke(Add);
@@ -175,7 +160,7 @@ public sealed class ViewChangeTests
         cluster.Filter = (to, from, _) => to != 3 && from != 3;
         for (long end = cluster.NowMicros + 3_000_000; cluster.NowMicros < end;)
         {
-            Await(cluster);
+            cluster.Add();
         }
         cluster.Filter = (_, _, _) => true;
         cluster.Pass(5_000_000);
@@ -184,10 +169,10 @@ public sealed class ViewChangeTests
     }
 
     [Fact]
-    public void One_that_left_alone_is_followed_to_a_view_of_another_primary()
+    public void A_replica_that_left_alone_is_followed_to_a_view_of_another_primary()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
-        Assert.Equal(1, Await(cluster));
+        Assert.Equal(1, cluster.Add());
         cluster.Replicas[1].LeaveView();
         cluster.Pass(1_000_000);
         Assert.Equal((false, true), (cluster.Replicas[1].ViewActive, cluster.Replicas[2].ViewActive));
@@ -195,20 +180,20 @@ public sealed class ViewChangeTests
         // Not view 1, which would be its own.
         Assert.All(cluster.Replicas, r => Assert.Equal((2, true), (r.View.Value, r.ViewActive)));
         Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.AnotherLeft);
-        Assert.Equal(2, Await(cluster));
+        Assert.Equal(2, cluster.Add());
     }
 
     /// <summary>
     /// A state transfer voids all clients' leases, so it is only for batches that the others no longer have.
     /// </summary>
     [Fact]
-    public void One_that_left_alone_learns_what_commits_and_fetches_no_state()
+    public void A_replica_that_left_alone_learns_what_commits_and_fetches_no_state()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         cluster.Replicas[1].LeaveView();
         for (int i = 0; i < 3 * cluster.Config.CheckpointPeriod; i++)
         {
-            Assert.Equal(i + 1, Await(cluster));
+            Assert.Equal(i + 1, cluster.Add());
         }
         cluster.Pass(100_000);
         Assert.False(cluster.Replicas[1].ViewActive);
@@ -217,14 +202,14 @@ public sealed class ViewChangeTests
     }
 
     [Fact]
-    public void One_that_leaves_again_and_again_is_followed_seldom()
+    public void A_replica_that_leaves_again_and_again_is_seldom_followed()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         for (int second = 0; second < 60; second++)
         {
             cluster.Replicas[3].LeaveView();
             cluster.Pass(1_000_000);
-            Assert.Equal(second + 1, Await(cluster));
+            Assert.Equal(second + 1, cluster.Add());
         }
         Assert.All(cluster.Replicas.Take(3), r => Assert.InRange(r.Counters.ViewChanges, 1, 3));
     }

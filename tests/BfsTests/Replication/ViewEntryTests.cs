@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Messages;
-using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
@@ -10,11 +9,11 @@ public sealed class ViewEntryTests
     [Theory]
     [InlineData(3)]
     [InlineData(40)]
-    public void What_was_learned_from_a_view_is_not_undone_on_entering_it(int operations)
+    public void Batches_learned_from_a_view_are_not_undone_on_entering_it(int operations)
     {
         using var a = new AdministeredCluster();
         a.Work(2);
-        a.Cluster.Filter = (to, _, m) => to != 3 || Tag(m) is not (MessageTag.ViewChange or MessageTag.NewView);
+        a.Cluster.Filter = (to, _, m) => to != 3 || m.Tag() is not (MessageTag.ViewChange or MessageTag.NewView);
         a.Replicas[..3].ForEach(r => r.LeaveView());
         a.Work(operations);
         a.Pass(3_000_000);
@@ -42,7 +41,7 @@ public sealed class ViewEntryTests
             {
                 views.Add(reply.View.Value);
             }
-            return Tag(m) is not (MessageTag.Reply or MessageTag.ViewChange);
+            return m.Tag() is not (MessageTag.Reply or MessageTag.ViewChange);
         };
         long tag = a.Begin('a', kind: RequestKind.Durable);
         a.Pass(50_000);

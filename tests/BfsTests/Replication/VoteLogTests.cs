@@ -31,7 +31,7 @@ public sealed class VoteLogTests
     }
 
     [Fact]
-    public void What_committed_is_executed_again()
+    public void Committed_batches_are_executed_again_after_a_restart()
     {
         using InMemoryCluster cluster = NewCluster();
         byte[] large = new byte[3000];
@@ -62,7 +62,7 @@ public sealed class VoteLogTests
     }
 
     [Fact]
-    public void A_prepared_batch_is_named_in_the_view_change_of_the_next_life()
+    public void A_prepared_batch_is_named_in_the_view_change_after_a_restart()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 1);
@@ -106,7 +106,7 @@ public sealed class VoteLogTests
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 1);
-        cluster.Filter = (_, _, m) => (MessageTag)m[0] != MessageTag.Commit;
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Commit);
         cluster.Settle = false;
         Assert.NotNull(cluster.Invoke(Add));
         Assert.True(cluster.Replicas[0].HandOver());
@@ -135,7 +135,7 @@ public sealed class VoteLogTests
     /// again when they confirm it.
     /// </summary>
     [Fact]
-    public void What_was_executed_in_silence_is_executed_again_up_to_the_stable_checkpoint()
+    public void Batches_executed_in_silence_are_executed_again_up_to_the_stable_checkpoint()
     {
         using InMemoryCluster cluster = NewCluster(period: 8);
         Invoke(cluster, 3);
@@ -157,7 +157,7 @@ public sealed class VoteLogTests
     }
 
     [Fact]
-    public void The_view_and_how_it_came_about_survive()
+    public void The_view_and_its_decision_survive_a_restart()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 1);
@@ -187,15 +187,11 @@ public sealed class VoteLogTests
         cluster.Replicas[3].RestartLog();
         cluster.Restart(3);
         Assert.Equal(0, cluster.Replicas[3].LastCommitted.Value);
-        int votes = 0;
-        cluster.Filter = (_, from, m) =>
-        {
-            votes += from == 3 && m[0] == (byte)MessageTag.Prepare && BitConverter.ToInt64(m, 16) <= 16 ? 1 : 0;
-            return true;
-        };
+        List<byte[]> votes = cluster.Record(
+            (_, from, m) => from == 3 && m.Is(MessageTag.Prepare) && BitConverter.ToInt64(m, 16) <= 16);
         cluster.Pass(3_000_000);
         Invoke(cluster, 1);
-        Assert.Equal(0, votes);
+        Assert.Empty(votes);
         Assert.Equal(21, cluster.Replicas[3].LastCommitted.Value);
     }
 
@@ -227,7 +223,7 @@ public sealed class VoteLogTests
         // Another replica is down, so nothing commits without this one.
         cluster.Filter = (to, from, m) =>
         {
-            announced += from == 3 && m[0] == (byte)MessageTag.Checkpoint ? 1 : 0;
+            announced += from == 3 && m.Is(MessageTag.Checkpoint) ? 1 : 0;
             return to != 2 && from != 2;
         };
         Invoke(cluster, 10);

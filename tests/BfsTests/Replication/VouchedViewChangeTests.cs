@@ -15,9 +15,6 @@ public sealed class VouchedViewChangeTests
     private static InMemoryCluster NewCluster() =>
         new InMemoryCluster(c => c with { ViewChangeTimeoutMillis = 60_000 }).Start();
 
-    private static MessageTag TagOf(byte[] message) =>
-        MessageHeader.TryReadTag(message, out MessageTag tag) ? tag : default;
-
     private static void LeaveAll(InMemoryCluster cluster)
     {
         cluster.Replicas.ForEach(r => r.LeaveView());
@@ -42,13 +39,13 @@ public sealed class VouchedViewChangeTests
     /// batch had prepared, and vouches for that itself.
     /// </summary>
     [Fact]
-    public void The_primarys_own_word_does_not_make_up_what_others_said()
+    public void The_primary_cannot_vouch_for_a_view_change_that_it_made_up()
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Invoke(Add);
         var forged = new List<byte[]>();
         cluster.Filter = (to, from, m) => to != 2 || forged.Contains(m)
-            || TagOf(m) is not (MessageTag.ViewChange or MessageTag.ViewChangeAck or MessageTag.NewView);
+            || m.Tag() is not (MessageTag.ViewChange or MessageTag.ViewChangeAck or MessageTag.NewView);
         Replica victim = cluster.Replicas[2];
         victim.LeaveView();
         cluster.Run();
@@ -83,18 +80,18 @@ public sealed class VouchedViewChangeTests
     /// change.
     /// </summary>
     [Fact]
-    public void What_is_not_authentic_for_one_backup_is_vouched_for_in_every_view()
+    public void A_view_change_that_one_backup_cannot_authenticate_is_vouched_for_in_every_view()
     {
         using InMemoryCluster cluster = NewCluster();
         LeaveAll(cluster);
         Assert.All(cluster.Replicas, r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
         cluster.Filter = (to, from, m) =>
         {
-            if (TagOf(m) == MessageTag.ViewChange && from == 0)
+            if (m.Is(MessageTag.ViewChange) && from == 0)
             {
                 m[m.Length - MessageHeader.TagBytes] ^= 1;
             }
-            return !(TagOf(m) == MessageTag.ViewChange && from == 1 && to == 2);
+            return !(m.Is(MessageTag.ViewChange) && from == 1 && to == 2);
         };
         LeaveAll(cluster);
         Assert.All(cluster.Replicas, r => Assert.Equal((2, true), (r.View.Value, r.ViewActive)));
@@ -102,19 +99,19 @@ public sealed class VouchedViewChangeTests
 
     /// <summary>Replica 0 says something else to replica 3 than to the rest, each authentic.</summary>
     [Fact]
-    public void A_backup_that_was_told_something_else_believes_those_who_vouch()
+    public void A_backup_with_a_conflicting_view_change_believes_the_replicas_that_vouch_for_another()
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Invoke(Add);
         cluster.Filter = (to, from, m) =>
         {
-            if (TagOf(m) == MessageTag.ViewChange && from == 0 && to == 3 && m[8] == 1)
+            if (m.Is(MessageTag.ViewChange) && from == 0 && to == 3 && m[8] == 1)
             {
                 byte[] other = ViewChangeOf(cluster, 0, new View(1), [], sealedBy: 0);
                 cluster.Replicas[3].Step(other, new SourceAddress(1));
                 return false;
             }
-            return !(TagOf(m) == MessageTag.ViewChange && from == 2 && to == 1);
+            return !(m.Is(MessageTag.ViewChange) && from == 2 && to == 1);
         };
         LeaveAll(cluster);
         Assert.All(cluster.Replicas, r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));

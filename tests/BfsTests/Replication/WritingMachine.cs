@@ -58,7 +58,10 @@ internal sealed class WritingMachine
             Dropped++;
             return;
         }
-        _nextMicros = _incoming.Count == 0 ? Math.Max(_nextMicros, Now) : _nextMicros;
+        if (_incoming.Count == 0)
+        {
+            _nextMicros = Math.Max(_nextMicros, Now);
+        }
         _incoming.Enqueue((from, bytes));
     }
 

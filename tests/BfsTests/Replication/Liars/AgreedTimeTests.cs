@@ -62,7 +62,7 @@ public sealed class AgreedTimeTests : IDisposable
     /// Lagging time may catch up, but not at once: a deadline set while time stood still would expire immediately.
     /// </summary>
     [Fact]
-    public void Nor_does_one_whose_clock_stood_still_before()
+    public void A_primary_whose_clock_stood_still_before_makes_no_time_pass()
     {
         _ = Ask();
         for (int i = 0; i < 400; i++)

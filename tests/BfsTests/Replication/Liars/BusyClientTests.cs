@@ -14,7 +14,7 @@ public sealed class BusyClientTests
     private static readonly byte[] Add = [(byte)'a', 0, 0];
 
     [Fact]
-    public void Without_them_an_operation_is_done_in_each_millisecond()
+    public void A_client_alone_completes_an_operation_in_each_millisecond()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Assert.InRange(new HonestClient(cluster, 0, Add).Work(2_000), 0.98, 1);
@@ -31,7 +31,7 @@ public sealed class BusyClientTests
     }
 
     [Fact]
-    public void Nor_do_requests_that_only_the_primary_can_authenticate()
+    public void Requests_that_only_the_primary_can_authenticate_hold_up_nobody()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Assert.InRange(WorkBeside(cluster, BadRequests(cluster, liars: 1, hopSessions: false), Add, 10_000), Asked, 1);
@@ -41,7 +41,7 @@ public sealed class BusyClientTests
     [Theory]
     [InlineData(1)]
     [InlineData(4)]
-    public void A_new_session_after_each_of_these_makes_no_new_client(int liars)
+    public void A_new_session_after_each_bad_request_does_not_lift_the_penalty(int liars)
     {
         using InMemoryCluster cluster = new InMemoryCluster(clients: 1 + liars).Start();
         Assert.InRange(WorkBeside(cluster, BadRequests(cluster, liars, hopSessions: true), Add, 10_000), Asked, 1);
@@ -51,7 +51,7 @@ public sealed class BusyClientTests
     /// No re-proposal is possible then, as all remaining backups are needed: each such request costs a view.
     /// </summary>
     [Fact]
-    public void Nor_does_it_end_one_view_after_the_other_while_a_backup_is_down()
+    public void A_client_with_wrong_macs_ends_few_views_while_a_backup_is_down()
     {
         using InMemoryCluster cluster = new InMemoryCluster(clients: 2).Start();
         cluster.Filter = (to, from, _) => to != 3 && from != 3;
@@ -65,10 +65,11 @@ public sealed class BusyClientTests
     /// its lease expire cleanly.
     /// </summary>
     [Theory]
-    [InlineData(120, false)]
+    [Trait("Category", "Slow")]
     [InlineData(120, true)]
-    [InlineData(20, false)]
-    public void Who_takes_note_of_each_change_late_holds_up_few_of_them(int lateMillis, bool endsWell)
+    [InlineData(120, false, Traits = ["Category", "Long"])]
+    [InlineData(20, false, Traits = ["Category", "Long"])]
+    public void A_holder_that_acknowledges_each_change_late_holds_up_few_of_them(int lateMillis, bool endsWell)
     {
         using InMemoryCluster cluster = new InMemoryCluster(service: _ => new RegisterService()).Start();
         var operations = new AttackOperations([], [RegisterService.Read(1)]);
@@ -80,7 +81,7 @@ public sealed class BusyClientTests
 
     /// <summary>Its first lease costs them little more than half a second.</summary>
     [Fact]
-    public void Nor_is_much_lost_before_it_is_known_to_be_late()
+    public void A_late_holder_costs_little_before_it_is_known_to_be_late()
     {
         using InMemoryCluster cluster = new InMemoryCluster(service: _ => new RegisterService()).Start();
         var liar = new LateHolder(SiteOf(cluster, 1, new AttackOperations([], [RegisterService.Read(1)])));

@@ -17,7 +17,7 @@ public sealed class DelegationHolderTests : IDisposable
     public void Dispose() => _volume.Dispose();
 
     [Fact]
-    public void Who_returns_it_late_each_time_keeps_others_from_a_small_part_of_their_time()
+    public void A_holder_that_always_returns_a_delegation_late_takes_a_small_part_of_the_others_time()
     {
         long waited = 0, start = _volume.NextTime, returnAt = long.MaxValue;
         while (_volume.NextTime < start + (120 * Second))

@@ -38,7 +38,7 @@ public sealed class ReadOrderTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void After_a_new_value_nobody_reads_the_old_one(bool another)
+    public void No_read_returns_the_old_value_after_one_has_returned_the_new(bool another)
     {
         WriteOneTwoOne();
         Assert.Equal([1], _cluster.Invoke(RegisterService.Read(Register), readOnly: true)!);
@@ -67,7 +67,7 @@ public sealed class ReadOrderTests : IDisposable
             {
                 return false;
             }
-            bool saysCommitted = (MessageTag)message[0] is MessageTag.Commit or MessageTag.Committed;
+            bool saysCommitted = message.Tag() is MessageTag.Commit or MessageTag.Committed;
             if (to == Voter && saysCommitted && SeqOf(message) == Two)
             {
                 _late.Add((to, from, message));
@@ -138,12 +138,12 @@ public sealed class ReadOrderTests : IDisposable
     private long SeqOf(byte[] message)
     {
         MessageFormat format = _cluster.Config.Format;
-        return (MessageTag)message[0] switch
+        return message.Tag() switch
         {
             MessageTag.PrePrepare when PrePrepare.TryParse(message, format, out PrePrepare batch) => batch.Seq.Value,
             MessageTag.Batch when BatchMessage.TryParse(message, out SeqNum seq, out _) => seq.Value,
             MessageTag.Prepare or MessageTag.Commit or MessageTag.Committed
-                when Vote.TryParse(message, (MessageTag)message[0], format, out Vote vote) => vote.Seq.Value,
+                when Vote.TryParse(message, message.Tag(), format, out Vote vote) => vote.Seq.Value,
             _ => 0,
         };
     }

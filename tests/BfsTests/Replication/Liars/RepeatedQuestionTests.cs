@@ -14,17 +14,12 @@ public sealed class RepeatedQuestionTests
     private static readonly byte[] Large = [(byte)'a', 0, 0, .. new byte[60_000]];
 
     /// <summary>The liar has not taken part since the start; forty batches of 60 KB wait for it, or others.</summary>
-    private static InMemoryCluster NewCluster(Action<byte[]>? sent = null, int batches = 40, byte[]? operation = null)
+    /// <param name="statuses">Those that the liar has sent to replica 0.</param>
+    private static InMemoryCluster NewCluster(out List<byte[]> statuses, int batches = 40, byte[]? operation = null)
     {
         InMemoryCluster cluster = new InMemoryCluster().Start();
-        cluster.Filter = (to, from, message) =>
-        {
-            if (from == Liar && to == 0)
-            {
-                sent?.Invoke(message);
-            }
-            return to != Liar;
-        };
+        statuses = cluster.Record((to, from, m) => from == Liar && to == 0 && m.Is(MessageTag.StatusActive),
+            passes: (to, _, _) => to != Liar);
         for (int i = 0; i < batches; i++)
         {
             Assert.NotNull(cluster.Invoke(operation ?? Large));
@@ -58,30 +53,23 @@ public sealed class RepeatedQuestionTests
     }
 
     [Fact]
-    public void What_a_status_brings_is_not_sent_again_for_each_copy()
+    public void The_answer_to_a_status_is_not_sent_again_for_each_copy()
     {
-        byte[] status = [];
-        using InMemoryCluster cluster =
-            NewCluster(m => status = (MessageTag)m[0] == MessageTag.StatusActive ? m : status);
+        using InMemoryCluster cluster = NewCluster(out List<byte[]> statuses);
+        byte[] status = statuses[^1];
         Assert.InRange(BytesFor(cluster, status, times: 100, stepMicros: 0), 60_000, MostBytesAtOnce);
         Assert.InRange(BytesFor(cluster, status, times: 1_000, stepMicros: 1_000), 60_000, MostBytesInASecond);
     }
 
     /// <summary>Small answers are cheap to send, but costly to find and to authenticate.</summary>
     [Fact]
-    public void Nor_are_many_small_answers()
+    public void Small_answers_to_repeated_questions_are_bounded()
     {
         const int Millis = 1_000, MostInASecond = 2_500;
-        byte[] status = [];
-        using InMemoryCluster cluster =
-            NewCluster(m => status = (MessageTag)m[0] == MessageTag.StatusActive ? m : status, batches: 100,
-                operation: [(byte)'a', 0, 0]);
-        int answers = 0;
-        cluster.Filter = (to, from, _) =>
-        {
-            answers += from == 0 && to == Liar ? 1 : 0;
-            return to != Liar;
-        };
+        using InMemoryCluster cluster = NewCluster(out List<byte[]> statuses, batches: 100, [(byte)'a', 0, 0]);
+        byte[] status = statuses[^1];
+        List<byte[]> answers = cluster.Record((to, from, _) => from == 0 && to == Liar,
+            passes: (to, _, _) => to != Liar);
         for (int i = 0; i < Millis; i++)
         {
             for (int copy = 0; copy < 4; copy++)
@@ -90,14 +78,14 @@ public sealed class RepeatedQuestionTests
             }
             cluster.Pass(1_000, 1_000);
         }
-        Assert.InRange(answers, 100, MostInASecond);
+        Assert.InRange(answers.Count, 100, MostInASecond);
     }
 
     /// <summary>STATUS-PENDING names batches by digest, the same one as often as it likes.</summary>
     [Fact]
-    public void Nor_what_a_new_view_is_said_to_need()
+    public void Batches_that_a_new_view_is_said_to_need_are_not_sent_again_for_each_copy()
     {
-        using InMemoryCluster cluster = NewCluster();
+        using InMemoryCluster cluster = NewCluster(out _);
         byte[] question = Wanting(cluster, LastBatch(cluster));
         Assert.InRange(BytesFor(cluster, question, times: 100, stepMicros: 0), 0, MostBytesAtOnce);
         Assert.InRange(BytesFor(cluster, question, times: 1_000, stepMicros: 1_000), 0, MostBytesInASecond);
@@ -131,9 +119,9 @@ public sealed class RepeatedQuestionTests
 
     /// <summary>The bound does not starve a replica that needs the data.</summary>
     [Fact]
-    public void Who_is_behind_has_all_of_it_soon()
+    public void A_lagging_replica_gets_all_that_it_lacks_soon()
     {
-        using InMemoryCluster cluster = NewCluster();
+        using InMemoryCluster cluster = NewCluster(out _);
         cluster.Filter = (_, _, _) => true;
         // It asks once a second as long as it knows of no work.
         cluster.Pass(2_000_000, 1_000);

@@ -17,7 +17,7 @@ public sealed class SaidAfterRestartTests
     [Trait("Category", "Slow")]
     [InlineData(ClusterMode.Bft, 20)]
     [InlineData(ClusterMode.BftPk, 4)]
-    public void What_prepared_is_said_by_the_next_process_too(ClusterMode mode, int seeds)
+    public void A_view_change_names_the_same_prepared_batches_after_a_restart(ClusterMode mode, int seeds)
     {
         seeds *= TestSize.Of(1, longRun: 2);
         int said = 0;

@@ -40,14 +40,14 @@ public sealed class SilenceTests
     }
 
     private static bool IsAnswer(int to, byte[] message) =>
-        to == Forgetful && (MessageTag)message[0] == MessageTag.ReplyStable;
+        to == Forgetful && message.Is(MessageTag.ReplyStable);
 
     /// <summary>A checkpoint that no replica will ever reach; otherwise the liar behaves correctly.</summary>
     [Theory]
     [InlineData(1L << 40, 0)]
     [InlineData(1L << 40, 1L << 40)]
     [InlineData(100_000, 100_000)]
-    public void A_checkpoint_that_one_names_keeps_nobody_silent(long checkpoint, long prepared)
+    public void A_checkpoint_that_one_liar_names_keeps_no_replica_silent(long checkpoint, long prepared)
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Filter = (to, from, message) =>
@@ -77,7 +77,7 @@ public sealed class SilenceTests
     /// is repaired, and then another; never two at once.
     /// </summary>
     [Fact]
-    public void Two_that_claim_one_after_the_other_to_be_silent_too_do_not_make_it_speak()
+    public void Two_liars_that_claim_to_be_silent_in_turn_do_not_make_a_silent_replica_vote()
     {
         using InMemoryCluster cluster = NewCluster();
         int liar = 1, told = 0;
@@ -86,7 +86,7 @@ public sealed class SilenceTests
             if (!IsAnswer(to, message))
             {
                 // Nor does anything commit meanwhile.
-                return to != Forgetful || (MessageTag)message[0] is MessageTag.NewKey or MessageTag.KeyRequest;
+                return to != Forgetful || message.Tag() is MessageTag.NewKey or MessageTag.KeyRequest;
             }
             if (from == liar)
             {
