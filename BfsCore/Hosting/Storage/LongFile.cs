@@ -255,7 +255,11 @@ internal sealed unsafe class LongFile : ISparseFile
         }
         (SafeFileHandle segment, long at, _) = Find(offset);
         long data = LibC.Seek(segment, at, LibC.SeekData);
-        long end = data >= 0 ? data : Marshal.GetLastPInvokeError() == LibC.Enxio ? RandomAccess.GetLength(segment) : 0;
+        if (data >= 0)
+        {
+            return data >= at + length;
+        }
+        long end = Marshal.GetLastPInvokeError() == LibC.Enxio ? RandomAccess.GetLength(segment) : 0;
         return end >= at + length;
     }
 

@@ -286,7 +286,10 @@ internal sealed unsafe class MappedImage : IImageMemory
         int count = 0;
         for (int i = 0; i < _chunkPages; i++)
         {
-            count += modified.Contains(first + i) ? 1 : 0;
+            if (modified.Contains(first + i))
+            {
+                count++;
+            }
         }
         if (count < MaxFaults && TryRemapChunk(first, count, modified))
         {
@@ -312,7 +315,8 @@ internal sealed unsafe class MappedImage : IImageMemory
         bool isPooled = _spares.TryKeep(start);
         if (!_file.TryMap(start, ChunkBytes, first * PageBytes))
         {
-            BfsAssert.That(!isPooled || _spares.TryTake(start));
+            bool isBack = !isPooled || _spares.TryTake(start);
+            BfsAssert.That(isBack);
             return false;
         }
         // Like its neighbours, so that the kernel merges the mappings.

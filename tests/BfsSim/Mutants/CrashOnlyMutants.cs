@@ -20,7 +20,7 @@ internal static class CrashOnlyMutants
             Survives = "a short search found no seed; CrashOnlyTests sees it",
         },
         new("unreadable-journal", "an unreadable journal counts as incomplete", "state.md, Starting",
-            "BfsCore/Hosting/Storage/Image/StateFile.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
+            "BfsCore/Hosting/Storage/Image/FoundImage.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
         new("unreadable-meta", "an unreadable state.meta counts as damaged", "state.md, Starting",
             "BfsCore/Hosting/Storage/Image/StateDisk.cs", "return new byte[bytes.Length];", "throw;"),
     ];

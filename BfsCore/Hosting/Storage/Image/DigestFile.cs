@@ -146,12 +146,18 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
             for (long first = start / PageBytes; first < end; first += PiecePages)
             {
                 int count = (int)Math.Min(PiecePages, end - first);
-                content = content.Length < count * PageBytes ? new byte[count * PageBytes] : content;
+                if (content.Length < count * PageBytes)
+                {
+                    content = new byte[count * PageBytes];
+                }
                 ReadImage(first, content.AsSpan(0, count * PageBytes));
                 Digest[] digests = Hash(content, count);
                 for (int i = 0; i < count && strays is not null; i++)
                 {
-                    digests[i] = strays.Contains(first + i) ? default : digests[i];
+                    if (strays.Contains(first + i))
+                    {
+                        digests[i] = default;
+                    }
                 }
                 Write(first, digests);
                 read += count;

@@ -42,18 +42,31 @@ public readonly record struct StateFileOptions(Digest Cluster = default, long Co
 /// at any moment leaves one checkpoint or the other. Linux only.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed unsafe partial class StateFile : IDisposable
+public sealed class StateFile : IDisposable
 {
     /// <summary>The dirty bytes at which the state should be saved, to bound memory use.</summary>
     public const long LargeBytes = 64L << 20;
 
+    /// <summary>
+    /// Enough for a save that starts early, and for the image's growth after others have filled the disk.
+    /// </summary>
+    public const long ReserveBytes = 24 << 20;
+
+    /// <summary>The most that the journal retains while the replica is idle.</summary>
+    public const long UsualJournalBytes = 128 << 20;
+
+    /// <summary>
+    /// <see cref="JournalBytes"/> on a disk with free space; see <see cref="VoteLogFile.MaxRetainedBytes"/>.
+    /// </summary>
+    internal const long BusyJournalBytes = 256 << 20;
+
     private readonly IStateDisk _disk;
+    private readonly JournalReserve _reserve;
+    private readonly MetaFile _metaFile;
     private IImageMemory _image;
     private StoredDigests _digests;
     private StateMeta _meta;
-
-    // The content of state.meta, which lags _meta after a journal was replayed at startup.
-    private StateMeta? _written;
+    private ImageSave? _save;
 
     // A complete journal that is not fully applied, because an earlier save failed half way.
     private StateJournal? _pending;
@@ -61,12 +74,11 @@ public sealed unsafe partial class StateFile : IDisposable
     // No save has ended since the image was found not to be its checkpoint's.
     private bool _isUnknown;
 
-    private StateFile(IStateDisk disk, StateMeta meta, StateMeta? written)
+    private StateFile(IStateDisk disk, FoundImage found)
     {
-        IsShared = written?.IsShared ?? false;
-        _disk = disk;
-        _meta = meta;
-        _written = written;
+        (_disk, _meta, PagesChecked) = (disk, found.Meta, found.PagesChecked);
+        _reserve = new JournalReserve(disk);
+        _metaFile = new MetaFile(disk, _reserve, found.Written);
         _image = disk.MapImage();
         try
         {
@@ -77,7 +89,7 @@ public sealed unsafe partial class StateFile : IDisposable
             _image.Dispose();
             throw;
         }
-        State = new PagedState(meta.Layout, meta.Checkpoint, _image, _digests) { Grower = Grow };
+        State = new PagedState(_meta.Layout, _meta.Checkpoint, _image, _digests) { Grower = Grow };
     }
 
     public PagedState State { get; }
@@ -90,7 +102,7 @@ public sealed unsafe partial class StateFile : IDisposable
     /// <summary>
     /// The number of used pages whose digests were computed at startup; zero if the stored digests were valid.
     /// </summary>
-    public long PagesChecked { get; private set; }
+    public long PagesChecked { get; }
 
     /// <summary>The checkpoint that the image on disk holds.</summary>
     public SeqNum SavedCheckpoint => _meta.Checkpoint;
@@ -103,8 +115,20 @@ public sealed unsafe partial class StateFile : IDisposable
     /// </summary>
     public long ClearedBytes => State.ClearedPages * PagedState.PageBytes;
 
+    /// <summary>The most that the journal retains between saves. Lowered when the disk is nearly full.</summary>
+    public long JournalBytes { get => _reserve.MaxRetainedBytes; set => _reserve.MaxRetainedBytes = value; }
+
+    /// <summary>The journal's size beyond its reserve; negative if the reserve could not be allocated.</summary>
+    public long JournalExcessBytes => _reserve.ExcessBytes;
+
+    /// <summary>A save is in progress.</summary>
+    public bool IsSaving => _save != null;
+
+    /// <summary>A failed save has left a complete journal, which must be applied before any other save.</summary>
+    internal bool HasPendingJournal => _pending is not null;
+
     /// <inheritdoc cref="StateMeta.IsShared"/>
-    internal bool IsShared { get; private set; }
+    internal bool IsShared => _metaFile.IsShared;
 
     internal SharedImage Shared => _disk.Shared!;
 
@@ -154,67 +178,11 @@ public sealed unsafe partial class StateFile : IDisposable
     internal static StateFile Open(IStateDisk disk, long sizeBytes, in StateFileOptions options = default)
     {
         BfsAssert.That(sizeBytes > 0 && sizeBytes % PagedState.PageBytes == 0);
-        byte[] metaBytes = disk.ReadMeta();
-        StateMeta? written = StateMeta.Decode(metaBytes);
-        StateMeta? found = written;
-        RefuseLaterVersion(metaBytes);
-        RefuseForeignState(found, sizeBytes, options.Cluster);
-        TreeLayout layout = found?.Layout ?? GuessLayout(disk, sizeBytes);
-        long pages = layout.Pages;
-        sizeBytes = pages * PagedState.PageBytes;
-        string? problem = FirstProblem(disk, metaBytes, found, sizeBytes);
-        var digests = new DigestFile(disk, layout);
-        if (found != null && disk.Length(StatePart.Digests) > layout.SizeBytes)
-        {
-            // Growing was interrupted before it replaced state.meta.
-            disk.Resize(StatePart.Digests, layout.SizeBytes);
-        }
-        StateJournal? journal = problem == null && found != null ? ReadJournal(disk)?.For(found.Value) : null;
-        if (journal != null)
-        {
-            found = Replay(disk, journal, found!.Value);
-        }
-        StateMeta meta = (found ?? UnknownContent(layout)) with { Cluster = options.Cluster };
-        // Even if the length is right: the first start may have been killed before it synced.
-        if (found == null || disk.Length(StatePart.Image) != sizeBytes)
-        {
-            disk.Resize(StatePart.Image, sizeBytes);
-            disk.Sync(StatePart.Image);
-        }
-        long computed = 0;
-        bool hadDigests = problem == null && digests.Has(meta.Root);
-        bool isShared = written is { IsShared: true } || disk.Shared is { HasRegions: true };
-        using StraySearch? search = problem == null && isShared
-            ? FindStrays(disk, meta, options, ref hadDigests) : null;
-        PageSet? strays = search?.Strays;
-        if (options.ComputesDigests || !hadDigests)
-        {
-            computed = digests.Build(meta.Used, options.OnProgress, strays);
-            problem ??= digests.Root == meta.Root
-                ? null : $"state.image does not have the digest of checkpoint {meta.Checkpoint}";
-        }
-        // An image that does not match its metadata may be a good image of another checkpoint, so remove nothing.
-        if (hadDigests || problem == null)
-        {
-            for (long first = meta.Used, end; first < pages; first = end + 1)
-            {
-                end = strays?.Next(first) is >= 0 and long stray ? stray : pages;
-                PunchUnused(disk, StatePart.Image, first * PagedState.PageBytes, end * PagedState.PageBytes);
-            }
-            PunchUnused(disk, StatePart.Digests, meta.Used * Digest.SizeBytes, pages * Digest.SizeBytes);
-        }
-        else if (meta.Used < pages && disk.TryNextData(StatePart.Image, meta.Used * PagedState.PageBytes, out _, out _))
-        {
-            computed = digests.Build(pages, options.OnProgress, strays);
-        }
-        var file = new StateFile(disk, meta, written) { PagesChecked = computed };
+        using var found = new FoundImage(disk, sizeBytes, options);
+        var file = new StateFile(disk, found);
         try
         {
-            for (long page = strays?.Next(0) ?? -1; page >= 0; page = strays!.Next(page + 1))
-            {
-                file.State.ClearStray(page);
-            }
-            file.Load(problem, isNew: found == null, options.ComparedBytes, journal);
+            file.Load(found, options.ComparedBytes);
         }
         catch
         {
@@ -225,13 +193,126 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>
+    /// Brings the image to the retained checkpoint <paramref name="stable"/>, and releases the memory of pages that now
+    /// equal the file. After an exception the state in memory is unchanged, the image holds an earlier checkpoint or
+    /// can be completed from the journal, and the save may be retried.
+    /// </summary>
+    /// <param name="cleanStop">Nothing will be executed afterwards, so the next start may trust the image.</param>
+    /// <exception cref="StateFileException">I/O failed, for example on a full disk.</exception>
+    public void Save(SeqNum stable, bool cleanStop = false)
+    {
+        BeginSave(stable, cleanStop);
+        RunSave();
+        EndSave();
+    }
+
+    /// <summary>
+    /// The first step: writes the dirty pages as of the checkpoint. Pages beyond the image's used range go directly to
+    /// their place, the others to the journal. Afterwards the state may be modified and the checkpoint discarded.
+    /// </summary>
+    /// <exception cref="StateFileException">I/O failed; no save is in progress.</exception>
+    public void BeginSave(SeqNum stable, bool cleanStop = false)
+    {
+        BeginWriting(stable, cleanStop);
+        _ = TryWrite(int.MaxValue);
+        ThrowIfFailed();
+    }
+
+    /// <summary>
+    /// Starts the first step, which <see cref="TryWrite"/> continues. The state may be modified and the checkpoint
+    /// discarded at once.
+    /// </summary>
+    /// <exception cref="StateFileException">I/O failed; no save is in progress.</exception>
+    internal void BeginWriting(SeqNum stable, bool cleanStop = false)
+    {
+        // Saving a damaged state would give it a valid digest.
+        BfsAssert.That(State.IsTrusted && !IsSaving);
+        BfsAssert.That(State.HasCheckpoint(stable) && stable >= SavedCheckpoint);
+        StateMeta target = _meta with
+        {
+            Checkpoint = stable,
+            Root = State.CheckpointDigest(stable),
+            CleanStop = cleanStop,
+            Used = State.EndOfUse(stable),
+        };
+        PlacedPages placed;
+        try
+        {
+            FinishPending();
+            placed = Tenant?.BeginSave(stable) ?? new PlacedPages();
+        }
+        catch (IOException e)
+        {
+            throw CannotSave(target, e);
+        }
+        State.BeginSave(stable);
+        placed.Retained.ForEach(State.LeaveUnsaved);
+        _save = new ImageSave(_disk, _reserve, State, _meta, target);
+        _save.Begin(placed);
+    }
+
+    /// <summary>Continues the first step.</summary>
+    /// <param name="pages">The approximate number of pages to write.</param>
+    /// <returns>Whether the step is complete. <see cref="EndSave"/> reports a failure.</returns>
+    internal bool TryWrite(int pages) => _save!.TryWrite(pages);
+
+    /// <summary>
+    /// The second step, on any thread: syncs what was written, then applies the journal to the image.
+    /// <see cref="EndSave"/> reports a failure.
+    /// </summary>
+    public void RunSave() => _save!.Commit(_metaFile);
+
+    /// <summary>The last step: releases the memory of pages that now equal the file.</summary>
+    /// <exception cref="StateFileException">The second step failed; see <see cref="Save"/>.</exception>
+    public void EndSave()
+    {
+        while (!TryEndSave(int.MaxValue))
+        {
+        }
+    }
+
+    /// <summary>
+    /// Continues the last step, which may take long. The state may be used and modified between calls.
+    /// </summary>
+    /// <param name="pages">The approximate number of pages to release.</param>
+    /// <returns>Whether the step is complete.</returns>
+    /// <exception cref="StateFileException">The second step failed; see <see cref="Save"/>.</exception>
+    internal bool TryEndSave(int pages)
+    {
+        ThrowIfFailed();
+        if (!_save!.TryRemap(_image, _digests, pages))
+        {
+            return false;
+        }
+        (_meta, _save) = (_save.Target, null);
+        State.EndSave(saved: true);
+        _isUnknown = false;
+        Tenant?.EndSave(saved: true);
+        if (_meta.CleanStop)
+        {
+            _reserve.Truncate();
+        }
+        else
+        {
+            _reserve.Invalidate();
+        }
+        return true;
+    }
+
+    /// <summary>Preallocates the reserve if the disk has space. Must not be called during a save.</summary>
+    public void KeepReserve() => _reserve.Keep();
+
+    /// <inheritdoc cref="JournalReserve.TruncateIdle"/>
+    internal void TruncateIdleJournal() => _reserve.TruncateIdle();
+
+    /// <summary>
     /// Disregards the saved checkpoint's number (§4.3.2), so that the next save may be of a lower one. Call it when the
     /// state in memory becomes untrusted. The files stay unchanged until that save.
     /// </summary>
     public void ForgetSaved()
     {
         BfsAssert.That(!State.IsTrusted && _save == null);
-        _meta = UnknownContent(_meta.Layout) with { Used = _meta.Used, Cluster = _meta.Cluster };
+        _meta = StateMeta.OfUnknownContent(_meta.Layout) with { Used = _meta.Used, Cluster = _meta.Cluster };
         (_pending, _isUnknown) = (null, true);
     }
 
@@ -241,16 +322,7 @@ public sealed unsafe partial class StateFile : IDisposable
     {
         if (!IsShared && State.IsTrusted && !_isUnknown && !IsSaving && _pending is null)
         {
-            try
-            {
-                InvalidateJournalDurably();
-                IsShared = true;
-                WriteMeta(_meta);
-            }
-            catch (IOException)
-            {
-                IsShared = false;
-            }
+            _metaFile.TryShare(_meta);
         }
         return MayPlace;
     }
@@ -277,216 +349,46 @@ public sealed unsafe partial class StateFile : IDisposable
         _disk.Dispose();
     }
 
-    /// <param name="hasDigests">Becomes false if they turn out to be damaged.</param>
-    private static StraySearch FindStrays(IStateDisk disk, StateMeta meta, in StateFileOptions options,
-        ref bool hasDigests)
-    {
-        var search = new StraySearch(disk, meta, options.LoggedPages?.Invoke(meta.Checkpoint).ToHashSet() ?? []);
-        try
-        {
-            hasDigests = hasDigests && search.TryFindAll(disk.Shared?.ReadRegions() ?? []);
-            if (!hasDigests)
-            {
-                search.FindLogged();
-            }
-            else if (options.ComputesDigests)
-            {
-                search.PunchUnlogged();
-            }
-            return search;
-        }
-        catch
-        {
-            search.Dispose();
-            throw;
-        }
-    }
-
-    /// <summary>Replaying an applied journal could erase a page that was placed since.</summary>
-    private void InvalidateJournalDurably()
-    {
-        StateJournal.Invalidate(_disk, long.MaxValue);
-        _disk.Sync(StatePart.Journal);
-    }
-
-    private static void RefuseLaterVersion(ReadOnlySpan<byte> meta)
-    {
-        uint version = StateMeta.VersionOf(meta);
-        if (version > StateMeta.Version)
-        {
-            throw new StateFileException($"the saved state is of version {version}, and this release of BFS reads up "
-                + $"to {StateMeta.Version}: start the replica with the release that saved it, or a later one");
-        }
-    }
-
-    /// <summary>Refuses intact files of another size or cluster, without touching them.</summary>
-    private static void RefuseForeignState(StateMeta? meta, long sizeBytes, Digest cluster)
-    {
-        if (meta is { } m && m.FoundingPages != sizeBytes / PagedState.PageBytes)
-        {
-            throw new StateFileException(
-                $"the saved state was made with {m.FoundingPages * PagedState.PageBytes} bytes, the cluster file "
-                + $"says {sizeBytes}: the size of a state cannot change by an edit");
-        }
-        if (meta is { Cluster.IsZero: false } other && !cluster.IsZero && other.Cluster != cluster)
-        {
-            throw new StateFileException(
-                "the saved state was made for another cluster: its replicas have other keys, or another mode. "
-                + "Move state.image, state.journal and state.meta away if they are not needed");
-        }
-    }
-
-    /// <summary>Without metadata, an image that has content and is longer than at first must have grown.</summary>
-    private static TreeLayout GuessLayout(IStateDisk disk, long foundingBytes)
-    {
-        long founding = foundingBytes / PagedState.PageBytes;
-        long pages = disk.Length(StatePart.Image) / PagedState.PageBytes;
-        bool hasGrown = pages > founding && pages <= TreeLayout.MaxPages
-            && disk.TryNextData(StatePart.Image, 0, out _, out _);
-        return new TreeLayout(hasGrown ? pages : founding, founding);
-    }
-
-    private static string? FirstProblem(IStateDisk disk, byte[] metaBytes, StateMeta? meta, long sizeBytes)
-    {
-        long imageBytes = disk.Length(StatePart.Image);
-        bool blank = meta == null && metaBytes.Length == 0
-            && !disk.TryNextData(StatePart.Image, 0, out _, out _);
-        // An interrupted growth leaves only a hole there.
-        if (imageBytes > sizeBytes && disk.TryNextData(StatePart.Image, sizeBytes, out _, out _))
-        {
-            throw new StateFileException($"state.image has {imageBytes} bytes instead of {sizeBytes}");
-        }
-        if (meta == null && metaBytes.Length > 0)
-        {
-            return "state.meta is damaged";
-        }
-        if (meta == null && !blank)
-        {
-            return "state.meta is missing beside a state.image that is not empty";
-        }
-        return meta != null && imageBytes < sizeBytes
-            ? $"state.image has {imageBytes} bytes instead of {sizeBytes}"
-            : null;
-    }
-
-    /// <summary>
-    /// An unreadable journal counts as incomplete, like a damaged one. If it was partly applied, the digests show that.
-    /// </summary>
-    private static StateJournal? ReadJournal(IStateDisk disk)
-    {
-        try
-        {
-            return StateJournal.Read(disk);
-        }
-        catch (IOException)
-        {
-            // Changing part of a bad sector would have to read it.
-            disk.Resize(StatePart.Journal, 0);
-            return null;
-        }
-    }
-
-    /// <summary>Completes a save whose journal is complete.</summary>
-    private static StateMeta Replay(IStateDisk disk, StateJournal journal, StateMeta meta)
-    {
-        // The previous process may have crashed before it synced the journal.
-        disk.Sync(StatePart.Journal);
-        // Digests without a root were rejected or are half built: an update could give them the right one. Those of
-        // an empty state have no root either, but are sound, and only they identify strays.
-        var digests = new DigestFile(disk, meta.Layout);
-        try
-        {
-            bool skipsDigests = digests.Exists && digests.Root.IsZero && meta.Used > 0;
-            SpendReserve(disk, journal, () => journal.Apply(disk, meta.Used, skipsDigests));
-        }
-        catch (IOException e) when (digests.Exists && !DurableFile.IsDiskFull(e))
-        {
-            // The digests may have a bad sector, and can be rebuilt. Any other failure repeats itself.
-            digests.Invalidate();
-            SpendReserve(disk, journal, () => journal.Apply(disk, meta.Used, skipsDigests: true));
-        }
-        bool alreadyApplied = journal.Target.Checkpoint == meta.Checkpoint && journal.Target.Root == meta.Root;
-        if (alreadyApplied)
-        {
-            return meta;
-        }
-        StateMeta target = journal.Target with { Cluster = meta.Cluster };
-        if (meta.Used == 0)
-        {
-            // Before a rebuild can leave half-built digests, which would pass for those of the empty state.
-            SpendReserve(disk, journal, () => disk.ReplaceMeta((target with { IsShared = meta.IsShared }).Encode()));
-        }
-        return target;
-    }
-
-    /// <summary>Metadata for an image of unknown content.</summary>
-    private static StateMeta UnknownContent(TreeLayout layout) =>
-        new StateMeta(layout.Pages, default, default, CleanStop: false, Used: layout.Pages).In(layout);
-
-    /// <summary>
-    /// Removes what an interrupted save left beyond the used range. A file system without holes has zeros there.
-    /// </summary>
-    private static void PunchUnused(IStateDisk disk, StatePart part, long from, long to)
-    {
-        const int MaxBytes = 1 << 20;
-        byte[] piece = [];
-        while (from < to && disk.TryNextData(part, from, out long start, out long end) && start < to)
-        {
-            int length = (int)Math.Min(MaxBytes, Math.Min(end, to) - start);
-            piece = piece.Length < length ? new byte[length] : piece;
-            if (!ReadsAsZeros(disk, part, start, piece.AsSpan(0, length)))
-            {
-                disk.Punch(part, start, length);
-            }
-            from = start + length;
-        }
-    }
-
-    /// <summary>False for a bad sector too: in unused space it must not keep the replica from starting.</summary>
-    private static bool ReadsAsZeros(IStateDisk disk, StatePart part, long offset, Span<byte> buffer)
-    {
-        try
-        {
-            disk.Read(part, offset, buffer);
-            return !buffer.ContainsAnyExcept((byte)0);
-        }
-        catch (IOException)
-        {
-            return false;
-        }
-    }
-
     /// <param name="comparedBytes">See <see cref="StateFileOptions.ComparedBytes"/>.</param>
-    /// <param name="replayed">The journal that this start has applied.</param>
-    private void Load(string? problem, bool isNew, long comparedBytes, StateJournal? replayed)
+    private void Load(FoundImage found, long comparedBytes)
     {
+        for (long page = found.Strays?.Next(0) ?? -1; page >= 0; page = found.Strays!.Next(page + 1))
+        {
+            State.ClearStray(page);
+        }
         _image.ExpectRandomAccess();
+        string? problem = found.Problem;
         if (problem == null && !State.Compare(0, comparedBytes / PagedState.PageBytes))
         {
             problem = $"{State.Damaged.Count} of the first pages of state.image are not what was saved";
         }
-        Report(problem, isNew);
-        if (problem == null)
+        if (problem != null)
         {
-            _meta = _meta with { CleanStop = false, Used = State.EndOfUse(_meta.Checkpoint) };
-            State.ExpectZerosFrom(_meta.Used);
-            _image.ExpectHoleFrom(_meta.Used);
-            CommitMeta(replayed, _meta);
-            StateJournal.Invalidate(_disk, JournalBytes);
-            // Otherwise a stale header would match again when the same checkpoint is saved once more, before its new
-            // pages are durable.
-            _disk.Sync(StatePart.Journal);
+            (Status, StatusText) = (StateFileStatus.Damaged, "the state is damaged: " + problem);
+            Distrust(wasBlank: found.Written is { Checkpoint.Value: 0, Root.IsZero: true });
+            return;
         }
-        else
+        (Status, StatusText) = (found.Written, _meta.CleanStop) switch
         {
-            Distrust(wasBlank: _written is { Checkpoint.Value: 0, Root.IsZero: true });
-        }
+            (null, _) => (StateFileStatus.New, "a new, blank state"),
+            (_, true) => (StateFileStatus.CleanStop, $"checkpoint {_meta.Checkpoint}, stopped cleanly"),
+            _ => (StateFileStatus.UncleanStop,
+                $"checkpoint {_meta.Checkpoint}, not stopped cleanly: later work is not saved here"),
+        };
+        _meta = _meta with { CleanStop = false, Used = State.EndOfUse(_meta.Checkpoint) };
+        State.ExpectZerosFrom(_meta.Used);
+        _image.ExpectHoleFrom(_meta.Used);
+        _metaFile.Commit(found.Replayed, _meta);
+        StateJournal.Invalidate(_disk, JournalBytes);
+        // Otherwise a stale header would match again when the same checkpoint is saved once more, before its new pages
+        // are durable.
+        _disk.Sync(StatePart.Journal);
     }
 
     /// <summary>The image's intended content is known only if it was blank.</summary>
     private void Distrust(bool wasBlank)
     {
-        _meta = UnknownContent(_meta.Layout) with { Cluster = _meta.Cluster };
+        _meta = StateMeta.OfUnknownContent(_meta.Layout) with { Cluster = _meta.Cluster };
         _isUnknown = true;
         State.GiveUpDamaged();
         State.Distrust();
@@ -496,13 +398,39 @@ public sealed unsafe partial class StateFile : IDisposable
         }
     }
 
-    private void Report(string? problem, bool isNew)
+    private void ThrowIfFailed()
     {
-        (Status, StatusText) = problem != null ? (StateFileStatus.Damaged, "the state is damaged: " + problem)
-            : isNew ? (StateFileStatus.New, "a new, blank state")
-            : _meta.CleanStop ? (StateFileStatus.CleanStop, $"checkpoint {_meta.Checkpoint}, stopped cleanly")
-            : (StateFileStatus.UncleanStop,
-                $"checkpoint {_meta.Checkpoint}, not stopped cleanly: later work is not saved here");
+        if (_save is not { Failure: { } failure } save)
+        {
+            return;
+        }
+        _save = null;
+        State.EndSave(saved: false);
+        Tenant?.EndSave(saved: false);
+        if (save.JournalIsDurable)
+        {
+            _pending = save.Journal;
+        }
+        else
+        {
+            // Its header may have reached the disk, and the next save overwrites the new pages that it relies on.
+            _reserve.Truncate(syncs: true);
+        }
+        throw CannotSave(save.Target, failure);
+    }
+
+    private static StateFileException CannotSave(StateMeta target, IOException e) =>
+        new($"cannot save the state at checkpoint {target.Checkpoint}: {e.Message}", e);
+
+    private void FinishPending()
+    {
+        if (_pending is { } pending)
+        {
+            _reserve.Spend(pending, () => pending.Apply(_disk, _meta.Used));
+            _metaFile.Commit(pending, pending.Target);
+            _meta = pending.Target;
+            _pending = null;
+        }
     }
 
     /// <summary>
@@ -511,7 +439,7 @@ public sealed unsafe partial class StateFile : IDisposable
     /// </summary>
     internal void Grow(TreeLayout grown)
     {
-        BfsAssert.That(_save?.Writing is null);
+        BfsAssert.That(_save is not { IsWriting: true });
         Tenant?.AwaitWrites();
         var digests = new DigestFile(_disk, _meta.Layout);
         _image = ExtendFiles(digests, grown);
@@ -544,11 +472,11 @@ public sealed unsafe partial class StateFile : IDisposable
             _disk.Resize(StatePart.Image, grown.Pages * PagedState.PageBytes);
             _disk.Sync(StatePart.Image);
             image = _disk.MapImage();
-            SpendReserve(_save?.Journal, () => digests.Extend(grown, _digests));
+            _reserve.Spend(_save?.Journal, () => digests.Extend(grown, _digests));
             // While the state is being repaired, state.meta describes another content than _meta, or none.
             if (StateMeta.Decode(_disk.ReadMeta()) is { } written)
             {
-                SpendReserve(_save?.Journal, () => WriteMeta(written.In(grown)));
+                _reserve.Spend(_save?.Journal, () => _metaFile.Write(written.In(grown)));
             }
             return image;
         }
@@ -563,17 +491,6 @@ public sealed unsafe partial class StateFile : IDisposable
             _disk.Resize(StatePart.Digests, _meta.Layout.SizeBytes);
             throw new StateGrowthException(
                 $"cannot enlarge the state to {grown.Pages * PagedState.PageBytes} bytes: {e.Message}", e);
-        }
-    }
-
-    private void WriteMeta(StateMeta meta)
-    {
-        meta = meta with { IsShared = IsShared };
-        if (meta != _written)
-        {
-            _written = null;
-            _disk.ReplaceMeta(meta.Encode());
-            _written = meta;
         }
     }
 }

@@ -63,7 +63,10 @@ internal sealed class StateJournal
         for (int entry = 0; entry < Count; entry++)
         {
             yield return (PageAt(entry), DigestOf(entry), HasContent(entry) && !_moved.Contains(entry) ? offset : null);
-            offset += HasContent(entry) ? PageBytes : 0;
+            if (HasContent(entry))
+            {
+                offset += PageBytes;
+            }
         }
     }
 

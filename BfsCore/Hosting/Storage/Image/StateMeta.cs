@@ -50,6 +50,9 @@ internal readonly record struct StateMeta(
     /// <summary>Zero unless the state has grown.</summary>
     private long GrownFrom { get; init; }
 
+    public static StateMeta OfUnknownContent(TreeLayout layout) =>
+        new StateMeta(layout.Pages, default, default, CleanStop: false, Used: layout.Pages).In(layout);
+
     /// <summary>The same content in files of another capacity.</summary>
     public StateMeta In(TreeLayout layout) =>
         this with { Pages = layout.Pages, GrownFrom = layout.Pages == layout.FoundingPages ? 0 : layout.FoundingPages };
@@ -57,7 +60,12 @@ internal readonly record struct StateMeta(
     /// <summary>Earlier releases can read it until the state has grown, or is shared.</summary>
     public byte[] Encode()
     {
-        int format = IsShared ? FormatShared : GrownFrom == 0 ? FormatWithUsed : FormatWithGrowth;
+        int format = this switch
+        {
+            { IsShared: true } => FormatShared,
+            { GrownFrom: 0 } => FormatWithUsed,
+            _ => FormatWithGrowth,
+        };
         var bytes = new byte[SizesBytes[format - 1]];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, Magic);
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(8), (uint)format);

@@ -82,8 +82,11 @@ internal sealed class BulkIndex
         var payload = new Payload(new byte[stub.PayloadBytes], new Digest[stub.Blocks], IsFromSpool: false);
         (long[] pages, long[] logged) = Locate(stub);
         long slot = Spool.OffsetOf(stub.Slot);
-        return pages.Length > 0 && IsRead(stub, payload, () => Read(pages, logged, files, payload.Bytes)) ? payload
-            : slot >= 0 && IsRead(stub, payload, () => files.Spool(slot, payload.Bytes))
+        if (pages.Length > 0 && IsRead(stub, payload, () => Read(pages, logged, files, payload.Bytes)))
+        {
+            return payload;
+        }
+        return slot >= 0 && IsRead(stub, payload, () => files.Spool(slot, payload.Bytes))
             ? payload with { IsFromSpool = true } : null;
     }
 
@@ -136,7 +139,10 @@ internal sealed class BulkIndex
                     pages[run.First + i] = run.Page < 0 ? run.Page : run.Page + i;
                     logged[run.First + i] = offset + (i * PagedState.PageBytes);
                 }
-                offset += run.Page == BlockRun.InLog ? run.Bytes : 0;
+                if (run.Page == BlockRun.InLog)
+                {
+                    offset += run.Bytes;
+                }
             }
         }
         return (pages, logged);

@@ -28,7 +28,10 @@ internal sealed class BulkReplay
             {
                 _index.Add(offset, record);
                 bool isBase = VoteRecord.TryParse(record, out VoteRecord parsed) && parsed.Kind == VoteRecordKind.Base;
-                _base = isBase ? parsed.Seq : _base;
+                if (isBase)
+                {
+                    _base = parsed.Seq;
+                }
             });
         }
     }

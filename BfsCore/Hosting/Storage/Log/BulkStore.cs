@@ -117,7 +117,14 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         long[] places = pages.ToArray();
         for (int i = 0; i < places.Length; i++)
         {
-            places[i] = placement.Blocks[i].IsZero ? BlockRun.Zeros : _state.MayPlace ? places[i] : BlockRun.InLog;
+            if (placement.Blocks[i].IsZero)
+            {
+                places[i] = BlockRun.Zeros;
+            }
+            else if (!_state.MayPlace)
+            {
+                places[i] = BlockRun.InLog;
+            }
         }
         BlockRun[] runs = BlockRun.Of(places);
         MoveFromSpool(placement, runs);
@@ -130,7 +137,7 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         }
         placement.Runs = runs;
         _placed.Add(placement);
-        BytesSinceSave += runs.Sum(run => run.Page >= 0 ? run.Bytes : 0);
+        BytesSinceSave += runs.Where(run => run.Page >= 0).Sum(run => run.Bytes);
         _placer.Enqueue(placement, RegionsFor(placement));
     }
 

@@ -84,7 +84,10 @@ internal sealed class Placer(IStorageSystem system, Spool spool, SharedImage ima
             }
             foreach (BlockRun run in job.Runs.Where(run => run.Page >= 0))
             {
-                _buffer = _buffer.Length < run.Bytes ? new byte[run.Bytes] : _buffer;
+                if (_buffer.Length < run.Bytes)
+                {
+                    _buffer = new byte[run.Bytes];
+                }
                 spool.Read(Spool.OffsetOf(job.Slot) + run.Offset, _buffer.AsSpan(0, run.Bytes));
                 image.Place(run.Page, _buffer.AsSpan(0, run.Bytes));
             }

@@ -5,7 +5,7 @@ namespace BfsCore.Hosting.Storage;
 /// appended record is in the page cache and survives a process crash; <see cref="Sync(bool)"/> makes it durable. Linux
 /// only.
 /// </summary>
-public sealed partial class VoteLogFile : IVoteLog, IDisposable
+public sealed class VoteLogFile : IVoteLog, IDisposable
 {
     /// <summary>
     /// Preallocated for each of the two files: enough to continue voting when others have filled the disk.
@@ -27,6 +27,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     private readonly IStorageSystem _system;
     private readonly string _directory;
     private readonly VoteLogPart[] _parts = new VoteLogPart[2];
+    private readonly GroupCommit _commit;
     private Guid _boot;
     private int _current;
     private int _previous;
@@ -37,9 +38,11 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
 
     // The latest generation whose initial records are known to be durable.
     private ulong _syncedGeneration;
+    private volatile VoteLogPart? _toSync;
+    private bool _syncHasFailed;
 
     private VoteLogFile(IStorageSystem system, string directory) =>
-        (_system, _directory, _boot) = (system, directory, system.BootId);
+        (_system, _directory, _boot, _commit) = (system, directory, system.BootId, new(system, TrySyncRequested));
 
     public long Bytes => _parts[_current].Bytes;
 
@@ -86,6 +89,25 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
 
     /// <summary>The offset in the file at which the records end.</summary>
     internal long End => _parts[_current].End;
+
+    /// <summary>Called on the sync thread when <see cref="Synced"/> has changed.</summary>
+    public Action? SyncEnded { get => _commit.Ended; set => _commit.Ended = value; }
+
+    /// <summary>
+    /// Called on the sync thread when a sync fails. Unsynced records are lost, even if a retry seems to succeed.
+    /// </summary>
+    public Action<IOException>? SyncFailed { get; set; }
+
+    /// <summary>
+    /// Called on the sync thread, to sync what the records refer to. If it returns false, the requests wait for the
+    /// next one.
+    /// </summary>
+    internal Func<bool>? BeforeSync { get; set; }
+
+    public long Synced => _commit.Synced;
+
+    /// <summary>How long the requested syncs took.</summary>
+    internal LatencyHistogram SyncLatency => _commit.Latency;
 
     /// <summary>Opens or creates the files in a directory.</summary>
     /// <exception cref="StateFileException">They cannot be opened or created.</exception>
@@ -217,7 +239,10 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             {
                 using IStorageFile file = system.Open(path, OpenMode.Read);
                 VoteLogHeader header = VoteLogHeader.Read(file);
-                last = header.Generation > last.Generation ? header : last;
+                if (header.Generation > last.Generation)
+                {
+                    last = header;
+                }
             }
         }
         return last.MayLackItsEnd(system.BootId);
@@ -335,6 +360,65 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         }
     }
 
+    public long RequestSync()
+    {
+        // On a full copy-on-write file system, each block can be written only once.
+        if (KeptBytes > ReserveBytes)
+        {
+            _parts[_current].ZeroAhead();
+        }
+        _toSync = _parts[_current];
+        return _commit.Request();
+    }
+
+    /// <summary>Syncs what has been appended so far on a pool thread, while appends continue.</summary>
+    /// <returns>A task that fails with an <see cref="IOException"/> if the sync fails.</returns>
+    public Task SyncBehind()
+    {
+        VoteLogPart part = _parts[_current];
+        ulong generation = part.Generation;
+        return Task.Run(() =>
+        {
+            try
+            {
+                part.Sync();
+            }
+            catch (IOException)
+            {
+                MarkTailAsLost();
+                throw;
+            }
+            Volatile.Write(ref _syncedGeneration, generation);
+        });
+    }
+
+    private bool TrySyncRequested()
+    {
+        if (_syncHasFailed)
+        {
+            return false;
+        }
+        VoteLogPart part = _toSync!;
+        ulong generation = part.Generation;
+        try
+        {
+            if (BeforeSync?.Invoke() == false)
+            {
+                return false;
+            }
+            part.Sync();
+        }
+        catch (IOException failure)
+        {
+            _syncHasFailed = true;
+            MarkTailAsLost();
+            SyncFailed?.Invoke(failure);
+            return false;
+        }
+        Volatile.Write(ref _syncedGeneration, generation);
+        return true;
+    }
+
     /// <summary>Makes everything durable, on the calling thread.</summary>
     /// <param name="clean">Marks a clean stop: nothing will be appended afterwards.</param>
     /// <exception cref="StateFileException">The sync failed.</exception>
@@ -411,7 +495,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
 
     public void Dispose()
     {
-        _syncer?.Dispose();
+        _commit.Dispose();
         foreach (VoteLogPart? part in _parts)
         {
             part?.Dispose();

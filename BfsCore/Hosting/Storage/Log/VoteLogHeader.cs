@@ -39,7 +39,8 @@ internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool 
     public void Write(IStorageFile file)
     {
         Span<byte> bytes = stackalloc byte[Bytes];
-        BinaryPrimitives.WriteUInt64LittleEndian(bytes, Generation > 0 ? Mark : IsOverwritten ? OverwrittenMark : 0);
+        ulong withoutGeneration = IsOverwritten ? OverwrittenMark : 0;
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes, Generation > 0 ? Mark : withoutGeneration);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[8..], Generation);
         _ = Boot.TryWriteBytes(bytes[16..]);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[32..], IsClean ? 1UL : 0);
