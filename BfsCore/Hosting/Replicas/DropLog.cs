@@ -1,3 +1,4 @@
+using BfsCore.Hosting.Net;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 
@@ -67,10 +68,8 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
         _ => (LogLevel.Debug, reason.ToString().ToLowerInvariant()),
     };
 
-    private int IndexOf(int? sender) => sender is not { } principal ? Unknown
-        : principal >= 0 && principal < config.N ? principal
-        : config.ClientIndex(new ClientId(principal)) is >= 0 and var client ? config.N + client
-        : Unknown;
+    private int IndexOf(int? sender) =>
+        sender is { } principal && config.PlaceOf(principal) is >= 0 and var place ? place : Unknown;
 
     /// <summary>Debug lines have no limit but their period: an operator has asked for them.</summary>
     private void Sort(Tally tally)
@@ -79,7 +78,10 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
         {
             long count = tally.InPeriod[i];
             (LogLevel level, string text) = Describe(tally.Reason, i != Unknown, count);
-            tally.Unreported[i] += level == LogLevel.Warning ? count : 0;
+            if (level == LogLevel.Warning)
+            {
+                tally.Unreported[i] += count;
+            }
             if (count > 0 && logger.IsEnabled(LogLevel.Debug))
             {
                 logger.LogDebug("dropped {Messages}: {Reason}", Name(count, i), text);
@@ -100,8 +102,10 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
     }
 
     private string Name(long count, int sender) => $"{count} message{(count == 1 ? "" : "s")} in the name of "
-        + (sender == Unknown ? "an unknown sender"
-            : sender < config.N ? $"{new ReplicaId(sender)}" : $"{config.Clients[sender - config.N].Id}");
+        + (sender == Unknown ? "an unknown sender" : NameOf(sender));
+
+    private string NameOf(int sender) =>
+        sender < config.N ? $"{new ReplicaId(sender)}" : $"{config.Clients[sender - config.N].Id}";
 
     /// <summary>The counts of one reason, by sender.</summary>
     private sealed class Tally(DropReason reason, int senders)

@@ -114,8 +114,14 @@ internal sealed record ReplicaArguments(Role Role, string Cluster, ReplicaId Id)
                 error = $"{args[i - 1]} needs a value";
                 return null;
             }
-            cluster = args[i - 1] == "--cluster" ? args[i] : cluster;
-            manifest = args[i - 1] == "--manifest" ? args[i] : manifest;
+            if (args[i - 1] == "--cluster")
+            {
+                cluster = args[i];
+            }
+            if (args[i - 1] == "--manifest")
+            {
+                manifest = args[i];
+            }
             if (args[i - 1] == "--id"
                 && !int.TryParse(args[i], NumberStyles.None, CultureInfo.InvariantCulture, out id))
             {

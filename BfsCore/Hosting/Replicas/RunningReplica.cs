@@ -7,6 +7,7 @@ using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
+using BfsCore.State;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Replicas;
@@ -24,7 +25,7 @@ internal readonly record struct ReplicaStart(bool Recovers, bool VotesAnyway, bo
 /// engine never sees.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClient, IDisposable
+internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisposable
 {
     /// <summary>"1" lets anybody who reaches the port cut links and make the replica lie. For tests only.</summary>
     public const string TestFaultsVariable = "BFS_TEST_FAULTS";
@@ -46,7 +47,11 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
     private readonly ILogger _logger;
     private readonly EventLoop _loop = new();
     private readonly ProcessLock _lock;
-    private readonly ReplicaStorage _storage;
+    private readonly ReplicaStorage? _storage;
+    private readonly NoRepStorage? _noRepStorage;
+    private readonly StateSaver _saver;
+    private readonly DamageWatch _damage;
+    private readonly MonitorRequests? _monitor;
     private readonly KeyHolderClient? _signer;
     private readonly FileSigner? _ownSigner;
     private readonly IControlChannel? _channel;
@@ -106,14 +111,24 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
             bool neverRan = !File.Exists(Path.Combine(directory.Replica(id), "state.meta"));
             // Multicast reaches all replicas, so links could not be cut.
             _transport = UdpTransport.ForReplica(_testFaults ? _config with { MulticastGroup = null } : _config, id);
-            _storage = ReadState(() => ReplicaStorage.Open(StorageHost.Of(directory, _config, id), _config,
-                start.Recovers, logger, _loop.Post));
-            ExpectedState.Note(directory, _config, id, logger);
-            stateConfig.Record(_config, logger);
+            StorageHost host = StorageHost.Of(directory, _config, id);
             if (_config.Mode == ClusterMode.NoRep)
             {
-                var server = new NoRepServer(_config, _storage.Pages, service.Create(_config), _transport,
-                    new SystemEntropy(), _storage.Votes);
+                _noRepStorage = ReadState(() => VoteLogFile.WithSpareSpace(host.System, host.Directory,
+                    () => new NoRepStorage(host, _config, start.Recovers, logger, _loop.Post)));
+            }
+            else
+            {
+                _storage = ReadState(() => ReplicaStorage.Open(host, _config, start.Recovers, logger, _loop.Post));
+            }
+            _saver = _storage?.Saver ?? _noRepStorage!.Saver;
+            _damage = new DamageWatch(_saver.Pages, directory.Evidence(id), logger);
+            ExpectedState.Note(directory, _config, id, logger);
+            stateConfig.Record(_config, logger);
+            if (_storage is null)
+            {
+                var server = new NoRepServer(_config, _saver.Pages, service.Create(_config), _transport,
+                    new SystemEntropy(), _saver.Votes);
                 (_engine, _counters) = (server, server.Counters);
             }
             else
@@ -131,14 +146,14 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
                 INetwork network = (INetwork?)liar ?? _transport;
                 IService instance = service.Create(_config);
                 _replica = new Replica(id, _config, _storage.Pages, instance, network,
-                    new SystemEntropy(), new KeyExchange(_config, signer), store, _storage.Votes!,
+                    new SystemEntropy(), new KeyExchange(_config, signer), store, _storage.Votes,
                     observer: null, _speaks, _events = new ReplicaEventLog(_config, logger))
                 {
                     CheckpointBecameStable = _storage.OnStable,
-                    HoldsCheckpointsBack = _storage.MustWaitForSave,
-                    UnsavedRoomBytes = _storage.UnsavedRoomBytes,
-                    StateTransferred = OnTransferred,
-                    DamagedPageFound = OnDamagedPage,
+                    HoldsCheckpointsBack = _saver.MustWaitForSave,
+                    UnsavedRoomBytes = _saver.UnsavedRoomBytes,
+                    StateTransferred = _ => _damage.OnTransferred(),
+                    DamagedPageFound = _damage.OnDamagedPage,
                     StateDistrusted = _storage.OnDistrusted,
                     MembersChanged = change => MemberFiles.Keep(directory, change),
                     // Only the drive: another service may place its data by the size of its region.
@@ -154,8 +169,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
                     liar.Keys = _replica.Keys;
                     _queries.Add(liar);
                 }
-                _evidenceDirectory = directory.Evidence(id);
-                _storage.Pages.BeforeInstall = OnPageReplaced;
+                _storage.Pages.BeforeInstall = _damage.OnPageReplaced;
                 if (start.Recovers)
                 {
                     _replica.BeginRecovery();
@@ -179,7 +193,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
                 readsState = true;
                 _storage.ReplayLog(_replica);
             }
-            _storage.Engine = _engine;
+            _saver.Engine = _engine;
         }
         catch (Exception e)
         {
@@ -197,7 +211,8 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
         _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
         _queries.Add(new SettingsQuery(id, _transport, () => _replica?.Applied ?? _config));
-        _queries.Add(new LatencyAnswers(id, _transport, _counters, _storage.SyncLatency));
+        _queries.Add(new LatencyAnswers(id, _transport, _counters, _saver.SyncLatency));
+        _monitor = channel is null ? null : new(channel, _loop, _replica, _damage, Describe, logger);
         _changes = new ChangeWatch(directory, id, _config, logger);
         _heardMicros = new long[_config.N];
         _startMicros = _nowMicros = _loop.Now.MonotonicMicros;
@@ -247,7 +262,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
             _loop.AddReader(_signer.Descriptor, () => throw new KeyHolderException(
                 "the key holder has gone: a replica that cannot sign is of no use"));
         }
-        _channel?.Attach(_loop, OnControl);
+        _channel?.Attach(_loop, _monitor!.Receive);
         _loop.AddClient(this);
         _transport.Join(_loop, this);
         if (_transport.Streams?.Problem is { } problem)
@@ -259,27 +274,27 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         AnnounceFirstVersion(times: 30);
         _logger.LogInformation("replica {Id} of {N} runs on {Address} as process {Pid}", _id.Value, _config.N,
             _transport.LocalEndPoint, Environment.ProcessId);
-        _channel?.Send(new ControlLine { Kind = ControlLine.Running, PagesChecked = _storage.PagesChecked });
+        _channel?.Send(new ControlLine { Kind = ControlLine.Running, PagesChecked = _saver.PagesChecked });
         _loop.Run();
-        if (_saving)
+        if (_monitor is { IsRestarting: true })
         {
             _restarts?.Send();
             _transport.Flush();
-            CheckMemory();
+            _monitor.CheckMemory();
         }
         if (_replica is null)
         {
-            _storage.SaveForStop();
+            _noRepStorage!.SaveForStop();
         }
         else
         {
-            _storage.SaveForStop(_replica);
+            _storage!.SaveForStop(_replica);
             RemoveRestoredMark();
         }
         _logger.LogInformation(TextLogger.Essential, TextLogger.StoppedCleanly);
-        if (_saving)
+        if (_monitor is { IsRestarting: true })
         {
-            _channel!.Send(_found with { Kind = ControlLine.Saved });
+            _monitor.ReportSaved();
         }
     }
 
@@ -336,6 +351,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         // Some are null if the constructor failed half way.
         _transport?.Dispose();
         _storage?.Dispose();
+        _noRepStorage?.Dispose();
         _signer?.Dispose();
         _ownSigner?.Dispose();
         _loop.Dispose();
@@ -368,15 +384,16 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
     {
         if (_replica is null)
         {
-            _storage.OnSecond(_counters.RequestsExecuted);
+            _noRepStorage!.OnSecond(_counters.RequestsExecuted);
         }
         else
         {
-            _storage.OnSecond(_replica);
+            _storage!.OnSecond(_replica);
             _events!.OnSecond();
             _misbehavior!.OnSecond();
             _replica.TellVersion();
-            ReportDamage();
+            _damage.OnSecond();
+            _monitor?.ReportRepairedDamage();
             RemoveRestoredMark();
             if (_replica.IsReplaced)
             {
@@ -451,6 +468,14 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         }
     }
 
+    /// <summary>Describes what pages belong to. Requires an intact state.</summary>
+    private IReadOnlyList<string?> Describe(IReadOnlyList<long> pages)
+    {
+        long regionStart = Replica.StateBytes(_config) - _config.ServiceStateBytes;
+        StateRegion region = _replica?.Region ?? _saver.Pages.Window(regionStart, _config.ServiceStateBytes);
+        return _service.DescribePages?.Invoke(region, regionStart, [.. pages.Take(PageEvidence.MaxPages)]) ?? [];
+    }
+
     private MonitorAnswer Describe()
     {
         var common = new MonitorAnswer
@@ -463,7 +488,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
             UptimeMicros = _nowMicros - _startMicros,
             LastExecuted = _counters.RequestsExecuted,
             LastCommitted = _counters.RequestsExecuted,
-            SpaceLeftBytes = _storage.SpaceLeftBytes,
+            SpaceLeftBytes = _saver.SpaceLeftBytes,
             CutFrom = _cut.From,
             CutTo = _cut.To,
         };
@@ -475,10 +500,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         ViewChangeSummary change = replica.LastViewChange;
         return common with
         {
-            Activity = replica.TransferTarget.Value > 0 ? ReplicaActivity.Fetching
-                : replica.Diverged ? ReplicaActivity.Diverged
-                : replica.IsSilent && replica.Recovery.Phase is RecoveryPhase.None or RecoveryPhase.Recovered
-                ? ReplicaActivity.Silent : ReplicaActivity.Active,
+            Activity = ActivityOf(replica),
             IsBlank = replica.IsBlank,
             HasNoHistory = !replica.HasHistory,
             IsPrimary = replica.IsPrimary,
@@ -492,11 +514,11 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
             TransferPages = replica.TransferPages,
             TransferMissing = replica.TransferPagesMissing,
             TransferUnknown = (int)Math.Min(replica.TransferPartsUnknown, int.MaxValue),
-            PagesChecked = _storage.PagesChecked,
+            PagesChecked = _saver.PagesChecked,
             PagesScrubbed = replica.Counters.PagesScrubbed,
             PagesDamaged = replica.Counters.PagesDamaged,
             PagesFetched = replica.Counters.PagesFetched,
-            FilesWereDamaged = _storage.WasDamaged,
+            FilesWereDamaged = _storage!.WasDamaged,
             ViewChanging = !replica.ViewActive,
             ViewChanges = replica.Counters.ViewChanges,
             ViewChangeReason = change.Reason,
@@ -511,13 +533,24 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         };
     }
 
+    private static ReplicaActivity ActivityOf(Replica replica) => replica switch
+    {
+        { TransferTarget.Value: > 0 } => ReplicaActivity.Fetching,
+        { Diverged: true } => ReplicaActivity.Diverged,
+        { IsSilent: true, Recovery.Phase: RecoveryPhase.None or RecoveryPhase.Recovered } => ReplicaActivity.Silent,
+        _ => ReplicaActivity.Active,
+    };
+
     private ulong MissingPeers()
     {
         ulong missing = 0;
         for (int i = 0; i < _config.N; i++)
         {
             bool silent = _nowMicros - _heardMicros[i] > PeerSilenceMicros;
-            missing |= i != _id.Value && silent ? 1UL << i : 0;
+            if (i != _id.Value && silent)
+            {
+                missing |= 1UL << i;
+            }
         }
         return missing;
     }

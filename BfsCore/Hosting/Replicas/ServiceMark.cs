@@ -19,9 +19,12 @@ internal static class ServiceMark
     {
         string path = Path.Combine(directory, FileName);
         bool isMarked = File.Exists(path);
-        string? found = !isMarked ? null
-            : SmallFile.TryRead(path, MaxFileBytes) is { } bytes ? Encoding.UTF8.GetString(bytes).Trim()
-            : "an unknown service";
+        string? found = null;
+        if (isMarked)
+        {
+            found = SmallFile.TryRead(path, MaxFileBytes) is { } bytes
+                ? Encoding.UTF8.GetString(bytes).Trim() : "an unknown service";
+        }
         if (found == name)
         {
             return;

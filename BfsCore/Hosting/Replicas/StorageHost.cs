@@ -1,8 +1,11 @@
 using BfsCore.Hosting.Replicas;
+using BfsCore.Replication;
+using BfsCore.State;
+using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Storage;
 
-/// <summary>Where a replica's files are.</summary>
+/// <summary>Where a server's files are, and how they are opened.</summary>
 /// <param name="FreeBytes">The replica's share of the free disk space; may throw <see cref="IOException"/>.</param>
 /// <param name="SaveAfterBytes">The state is saved when this much has changed, or sooner if space is short.</param>
 internal sealed record StorageHost(IStorageSystem System, string Directory, Func<long> FreeBytes,
@@ -19,4 +22,59 @@ internal sealed record StorageHost(IStorageSystem System, string Directory, Func
         {
             ImageBytes = () => new StateFiles(directory.Replica(id)).ImageBytes,
         };
+
+    /// <param name="recovers">Verifies the whole image at once.</param>
+    /// <param name="loggedPages">See <see cref="StateFileOptions.LoggedPages"/>.</param>
+    public StateFile OpenState(ClusterConfig config, bool recovers, ILogger logger,
+        Func<SeqNum, IEnumerable<long>>? loggedPages) => StateFile.Open(System, Directory, Replica.StateBytes(config),
+            new StateFileOptions(config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger(logger))
+            {
+                LoggedPages = loggedPages,
+            });
+
+    /// <param name="image">The checkpoint that the image holds.</param>
+    /// <param name="post">Runs an action on the server's thread, from any thread.</param>
+    public VoteLogFile OpenVotes(ClusterConfig config, SeqNum image, ILogger logger, Action<Action> post)
+    {
+        if (VoteLogRepair.Rejoin(System, Directory, image))
+        {
+            logger.LogWarning("the vote log began above the image; the batches in between were in its other file");
+        }
+        VoteLogFile votes = VoteLogFile.Open(System, Directory);
+        try
+        {
+            votes.MakeRoomForStart();
+        }
+        catch
+        {
+            votes.Dispose();
+            throw;
+        }
+        votes.Durability = config.Durability;
+        votes.SyncEnded = () => post(() => { });
+        votes.SyncFailed = failure => post(() => throw new IOException(
+            $"{failure.Message}; this replica exits, because it cannot log its votes: check the disk"));
+        if (!votes.IsWrittenInPlace)
+        {
+            logger.LogWarning("cannot copy the vote log to files that btrfs writes in place, so that this replica "
+                + "ends if the disk fills up: make room, and start it again");
+        }
+        return votes;
+    }
+
+    /// <summary>Logs progress: an operator may be waiting for a large drive.</summary>
+    private Action<long> ProgressLogger(ILogger logger)
+    {
+        const long IntervalMillis = 5_000;
+        long next = System.NowMillis + IntervalMillis;
+        return pages =>
+        {
+            if (System.NowMillis >= next)
+            {
+                next += IntervalMillis;
+                logger.LogInformation("computing the digests of the state: {Bytes} MB so far",
+                    pages * PagedState.PageBytes >> 20);
+            }
+        };
+    }
 }

@@ -292,7 +292,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         }
         _earlierViewChanges += Replica?.Counters.ViewChanges ?? 0;
         _storage?.Dispose();
-        (_storage, Replica, storage.Engine) = (storage, replica, replica);
+        (_storage, Replica, storage.Saver.Engine) = (storage, replica, replica);
     }
 
     private Replica NewReplica(ReplicaStorage storage)
@@ -307,11 +307,11 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         Host = members.Replicas[Address].Host;
         _port = new NodePort(_network, this, _config.N, members);
         return new Replica(new ReplicaId(Address), members, storage.Pages, _service(), _port, _random.Fork(), _keys,
-            Disk.OpenCounters(_process), storage.Votes!, _observer, Speaks)
+            Disk.OpenCounters(_process), storage.Votes, _observer, Speaks)
         {
             CheckpointBecameStable = OnStable,
-            HoldsCheckpointsBack = storage.MustWaitForSave,
-            UnsavedRoomBytes = storage.UnsavedRoomBytes,
+            HoldsCheckpointsBack = storage.Saver.MustWaitForSave,
+            UnsavedRoomBytes = storage.Saver.UnsavedRoomBytes,
             CreditUnitBytes = _options.CreditUnitBytes,
             ServiceGrows = CanGrow,
             StateDistrusted = storage.OnDistrusted,

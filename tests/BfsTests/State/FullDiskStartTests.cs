@@ -112,9 +112,9 @@ public sealed class FullDiskStartTests
             ServiceStateBytes = StateBytes,
         };
         var posted = new Queue<Action>();
-        using var storage = new ReplicaStorage(new StorageHost(_machine.Start(), SimulatedMachine.Directory, () => 0),
+        using var storage = new NoRepStorage(new StorageHost(_machine.Start(), SimulatedMachine.Directory, () => 0),
             config, recovers: false, NullLogger.Instance, posted.Enqueue);
-        _ = storage.Votes!.RequestSync();
+        _ = storage.Saver.Votes!.RequestSync();
         storage.Pages.Modify(StateBytes - 1, 1)[0] = 1;
         Idle(executed: 1, seconds: 10, fillsDisk: false);
         storage.Pages.Modify(0, Megabyte).Fill(2);

@@ -59,7 +59,7 @@ public sealed class GrowthTests
     }
 
     [Fact]
-    public void The_same_on_mapped_files()
+    public void Random_work_on_mapped_files_agrees_with_a_state_that_was_large_from_the_start()
     {
         for (int seed = 0; seed < 6; seed++)
         {
@@ -195,9 +195,9 @@ public sealed class GrowthTests
         {
             var machine = new SimulatedMachine(steps);
             var posted = new Queue<Action>();
-            ReplicaStorage Start() => new(new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40,
+            NoRepStorage Start() => new(new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40,
                 PageBytes), config, recovers: false, NullLogger.Instance, posted.Enqueue);
-            using (ReplicaStorage storage = Start())
+            using (NoRepStorage storage = Start())
             {
                 storage.Pages.Modify(0, 1 << 20).Fill(7);
                 storage.OnSecond(executed: 1);
@@ -214,8 +214,8 @@ public sealed class GrowthTests
                 Assert.Equal(0, storage.Pages.Saving.Count);
             }
             machine.FailPower(PowerLoss.All);
-            using ReplicaStorage again = Start();
-            Assert.Equal((Largest, 0), (again.Pages.PageCount, again.PagesChecked));
+            using NoRepStorage again = Start();
+            Assert.Equal((Largest, 0), (again.Pages.PageCount, again.Saver.PagesChecked));
             Assert.False(again.Pages.Read(0, 1 << 20).ContainsAnyExcept((byte)7));
         }
     }

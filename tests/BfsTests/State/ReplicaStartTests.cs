@@ -43,7 +43,7 @@ public sealed class ReplicaStartTests : IDisposable
     public void Dispose() => _simulation.Dispose();
 
     [Fact]
-    public void After_a_clean_stop_a_power_failure_takes_nothing()
+    public void A_power_failure_after_a_clean_stop_loses_nothing()
     {
         SeqNum committed = RunAndStop();
         Node.Disk.FailPower(PowerLoss.All);
@@ -124,17 +124,17 @@ public sealed class ReplicaStartTests : IDisposable
         var machine = new SimulatedMachine(1);
         using (ReplicaStorage storage = Open())
         {
-            VoteLogPowerTests.Append(storage.Votes!, "first");
-            VoteLogPowerTests.Rotate(storage.Votes!, "second");
+            VoteLogPowerTests.Append(storage.Votes, "first");
+            VoteLogPowerTests.Rotate(storage.Votes, "second");
             machine.Files.SyncAll();
-            VoteLogPowerTests.Rotate(storage.Votes!, new string('x', 17 << 20));
-            storage.Votes!.Begin();
+            VoteLogPowerTests.Rotate(storage.Votes, new string('x', 17 << 20));
+            storage.Votes.Begin();
         }
         machine.Files.Find("votes.0")!.LoseChanges(sector => sector == 0 ? long.MaxValue : 0);
         machine.FailPower(PowerLoss.None);
         using ReplicaStorage again = Open();
         Assert.True(again.MayHaveLostVotes);
-        Assert.NotEmpty(VoteLogPowerTests.Read(again.Votes!));
+        Assert.NotEmpty(VoteLogPowerTests.Read(again.Votes));
 
         ReplicaStorage Open() => new(new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40),
             config, recovers: false, NullLogger.Instance, _ => { });

@@ -18,26 +18,27 @@ public sealed class UnsavedRoomTests
     public void Credit_ends_before_checkpoints_wait_for_a_save(bool logGrows, int thresholds)
     {
         using var directory = new TempDirectory();
-        using var cluster = new InMemoryCluster(config => config with { Durability = Durability.Memory });
+        using var cluster = new InMemoryCluster(config => config with { Durability = Durability.Disk });
         var host = new StorageHost(SystemStorage.Instance, directory.Path, () => 1L << 40, SaveAfterBytes);
         // Nothing that is posted runs, so a save never ends.
-        using var storage = new ReplicaStorage(host, cluster.Config, recovers: false, NullLogger.Instance, _ => { });
+        using var storage = new NoRepStorage(host, cluster.Config, recovers: false, NullLogger.Instance, _ => { });
+        ((VoteLogFile)storage.Saver.Votes!).Sync();
         long dirty = 0, logged = 0;
         while (dirty <= SaveAfterBytes)
         {
             Modify();
         }
-        Assert.Equal(long.MaxValue, storage.UnsavedRoomBytes());
+        Assert.Equal(long.MaxValue, storage.Saver.UnsavedRoomBytes());
         storage.OnSecond(executed: 1);
-        Assert.InRange(storage.UnsavedRoomBytes(), 1, 4 * SaveAfterBytes);
+        Assert.InRange(storage.Saver.UnsavedRoomBytes(), 1, 4 * SaveAfterBytes);
 
         Action write = logGrows ? Log : Modify;
-        while (storage.UnsavedRoomBytes() > 0 && !storage.MustWaitForSave())
+        while (storage.Saver.UnsavedRoomBytes() > 0 && !storage.Saver.MustWaitForSave())
         {
             write();
         }
         Assert.Equal(thresholds, (Math.Max(dirty, logged) + PagedState.PageBytes) / SaveAfterBytes);
-        while (!storage.MustWaitForSave())
+        while (!storage.Saver.MustWaitForSave())
         {
             write();
         }
@@ -51,9 +52,9 @@ public sealed class UnsavedRoomTests
 
         void Log()
         {
-            storage.Votes!.Reserve(PagedState.PageBytes).Fill(1);
-            storage.Votes.Append();
-            logged = storage.Votes.Bytes;
+            storage.Saver.Votes!.Reserve(PagedState.PageBytes).Fill(1);
+            storage.Saver.Votes.Append();
+            logged = storage.Saver.Votes.Bytes;
         }
     }
 }

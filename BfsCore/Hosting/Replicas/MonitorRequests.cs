@@ -1,0 +1,101 @@
+using System.Diagnostics;
+using System.Runtime.Versioning;
+using BfsCore.Hosting.Recovery;
+using BfsCore.Replication;
+using Microsoft.Extensions.Logging;
+
+namespace BfsCore.Hosting.Replicas;
+
+/// <summary>Serves the recovery monitor's requests to a replica, and reports damage to it.</summary>
+/// <param name="replica">Null for an unreplicated server.</param>
+/// <param name="describe">Says what pages belong to.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class MonitorRequests(IControlChannel channel, EventLoop loop, Replica? replica, DamageWatch damage,
+    Func<IReadOnlyList<long>, IReadOnlyList<string?>> describe, ILogger logger)
+{
+    private static readonly TimeSpan HandOverPoll = TimeSpan.FromMilliseconds(2);
+    private static readonly TimeSpan HandOverTimeout = TimeSpan.FromMilliseconds(300);
+
+    private ControlLine _found = new();
+
+    /// <summary>The monitor has asked the replica to save and end, for a restart.</summary>
+    public bool IsRestarting { get; private set; }
+
+    public void Receive(ControlLine line)
+    {
+        if (line.Kind == ControlLine.Save && !IsRestarting)
+        {
+            IsRestarting = true;
+            HandOver();
+        }
+        else if (line is { Kind: ControlLine.Describe, Pages: { } pages })
+        {
+            channel.Send(new ControlLine { Kind = ControlLine.Described, Texts = describe(pages) });
+        }
+    }
+
+    /// <summary>Call every second.</summary>
+    public void ReportRepairedDamage()
+    {
+        if (damage.IsOver && damage.End() is { } incident)
+        {
+            channel.Send(Report(incident) with { Texts = describe(incident.Pages) });
+        }
+    }
+
+    /// <summary>Before the save for a restart.</summary>
+    public void CheckMemory()
+    {
+        if (damage.End() is { } incident)
+        {
+            channel.Send(Report(incident));
+        }
+        (PageEvidence evidence, int pagesChecked) = damage.CheckMemory();
+        _found = _found with
+        {
+            PagesChecked = pagesChecked,
+            PagesCorrupt = evidence.Count,
+            Pages = evidence.Pages,
+            SavedPages = evidence.Path,
+        };
+    }
+
+    /// <summary>After the save for a restart.</summary>
+    public void ReportSaved() => channel.Send(_found with { Kind = ControlLine.Saved });
+
+    /// <summary>A primary leaves its view before it is stopped (§4.3.2), and waits briefly for the next view.</summary>
+    private void HandOver()
+    {
+        _found = new ControlLine { View = replica?.View.Value ?? 0 };
+        if (replica is null || !replica.HandOver())
+        {
+            loop.Stop();
+            return;
+        }
+        logger.LogInformation("restart requested: leaving view {View} as its primary", _found.View);
+        channel.Send(_found with { Kind = ControlLine.HandedOver });
+        AwaitNextView(Stopwatch.StartNew());
+    }
+
+    private void AwaitNextView(Stopwatch watch)
+    {
+        if (replica!.ViewActive || watch.Elapsed > HandOverTimeout)
+        {
+            loop.Stop();
+        }
+        else
+        {
+            loop.AddTimer(HandOverPoll, () => AwaitNextView(watch));
+        }
+    }
+
+    private ControlLine Report(PageEvidence incident) => new()
+    {
+        Kind = ControlLine.Damaged,
+        Cause = incident.Cause,
+        Pages = incident.Pages,
+        PagesCorrupt = incident.Count,
+        SavedPages = incident.Path,
+        View = replica!.View.Value,
+    };
+}
