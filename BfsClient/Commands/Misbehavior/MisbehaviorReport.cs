@@ -1,5 +1,5 @@
-using System.Text.Json;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
@@ -50,42 +50,12 @@ internal sealed class MisbehaviorReport(ClusterConfig config, IReadOnlyList<Repl
         return new MisbehaviorReport(config, await replicas, mounts, MisbehaviorProtocol.WallNanos);
     }
 
-    /// <summary>Writes the property "misbehavior": an array of the charges.</summary>
-    public void WriteJson(Utf8JsonWriter json)
-    {
-        json.WriteStartArray("misbehavior");
-        foreach (Charge charge in Charges)
-        {
-            json.WriteStartObject();
-            json.WriteNumber("replica", charge.Accused);
-            json.WriteString("kind", charge.Offense.Name());
-            json.WriteBoolean("confirmed", charge.IsConfirmed);
-            json.WriteString("state", JsonNamingPolicy.CamelCase.ConvertName(charge.State.ToString()));
-            json.WriteNumber("count", charge.Count);
-            json.WriteString("first", ChargeText.TimeOf(charge.FirstNanos));
-            json.WriteString("last", ChargeText.TimeOf(charge.LastNanos));
-            json.WriteString("ends", ChargeText.TimeOf(charge.EndsNanos));
-            WriteWitnesses(json, charge);
-            json.WriteString("text", _text.Describe(charge));
-            json.WriteString("remedy", charge.State == ChargeState.Ended ? null : _text.Advise(charge));
-            json.WriteEndObject();
-        }
-        json.WriteEndArray();
-    }
+    public ChargeJson[] ToJson() => [.. Charges.Select(charge => new ChargeJson(charge.Accused, charge.Offense.Name(),
+        charge.IsConfirmed, StatusJson.NameOf(charge.State), charge.Count, ChargeText.TimeOf(charge.FirstNanos),
+        ChargeText.TimeOf(charge.LastNanos), ChargeText.TimeOf(charge.EndsNanos), [.. charge.Witnesses.Select(ToJson)],
+        _text.Describe(charge), charge.State == ChargeState.Ended ? null : _text.Advise(charge)))];
 
-    private void WriteWitnesses(Utf8JsonWriter json, Charge charge)
-    {
-        json.WriteStartArray("witnesses");
-        foreach (Witness witness in charge.Witnesses)
-        {
-            json.WriteStartObject();
-            json.WriteNumber(witness.Principal < config.N ? "replica" : "client", witness.Principal);
-            if (witness.MountPoint is { } mountPoint)
-            {
-                json.WriteString("mountPoint", mountPoint);
-            }
-            json.WriteEndObject();
-        }
-        json.WriteEndArray();
-    }
+    private WitnessJson ToJson(Witness witness) => witness.Principal < config.N
+        ? new WitnessJson(witness.Principal, Client: null, witness.MountPoint)
+        : new WitnessJson(Replica: null, witness.Principal, witness.MountPoint);
 }

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text.Json;
 using BfsClient.Commands.Misbehavior;
 using BfsCore;
 using BfsCore.Hosting;
@@ -144,9 +143,7 @@ public sealed class VerdictTests
             }
             var report = new MisbehaviorReport(s_config,
                 [MisbehaviorProtocol.ReadAnswer(answer, 7, default, 4, Now), Says(1)], [], Now);
-            using var json = new Utf8JsonWriter(Stream.Null);
-            json.WriteStartObject();
-            report.WriteJson(json);
+            Assert.Equal(report.Charges.Count, report.ToJson().Length);
 
             Assert.Empty(report.Faulty);
             Assert.Contains("not confirmed", report.Cause);

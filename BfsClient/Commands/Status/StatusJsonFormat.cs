@@ -1,0 +1,49 @@
+using System.Text.Json.Serialization;
+
+namespace BfsClient.Commands.Status;
+
+// The output of "bfs status --json". Scripts rely on the fields' names and order.
+
+internal sealed record ClusterJson(int N, int F, string? Tolerates, string? Caveat, string Durability, long View,
+    int Primary, bool PrimaryReachable, bool ViewChanging, int? Version, int Health, int FaultsTolerated,
+    CheckJson[] Checks, UsageJson? Usage, ChargeJson[] Misbehavior, ClocksJson Clocks, int[] Alarms,
+    ReplicaJson[] Replicas);
+
+internal sealed record CheckJson(string Name, string Level, string Cause, string? Remedy);
+
+internal sealed record UsageJson(long SizeBytes, long UsedBytes, long AvailableBytes, long Inodes, long UsedInodes);
+
+internal sealed record ChargeJson(int Replica, string Kind, bool Confirmed, string State, long Count,
+    DateTimeOffset First, DateTimeOffset Last, DateTimeOffset Ends, WitnessJson[] Witnesses, string Text,
+    string? Remedy);
+
+internal sealed record WitnessJson(
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Replica,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Client,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? MountPoint);
+
+internal sealed record ClocksJson(double? SkewSeconds, double? LocalAheadSeconds, double? AgreedAheadSeconds);
+
+internal sealed record ReplicaJson(int Id, int? Pid, bool Reachable, string Is, bool IsPrimary, string? Build,
+    int? SpeaksVersion, long? View, long? LastExecuted, long? LastCommitted, long? StableCheckpoint,
+    string? StableDigest, double RequestsPerSecond, long? ViewChanges, bool? ViewChanging,
+    ViewChangeJson? LastViewChange, TransferJson? Transfer, ScrubbingJson? State, RecoveryPhaseJson? Recovery,
+    string? NextRecovery, long? DiskSpaceLeft, string? Problem, string? RecoveryRefused, bool Blank,
+    double? ClockOffsetSeconds, LinkJson[]? Links);
+
+internal sealed record ViewChangeJson(long From, long To, string Reason, double SecondsAgo, double TookMillis);
+
+internal sealed record TransferJson(long Checkpoint, long PagesFetched, long PagesKnownMissing, int? Percent);
+
+/// <summary>The results of scrubbing since the replica's start (§5.3.3).</summary>
+internal sealed record ScrubbingJson(bool FilesWereDamaged, long PagesChecked, long PagesScrubbed, long PagesDamaged,
+    long PagesFetched);
+
+/// <summary>The recovery for which the replica was started.</summary>
+internal sealed record RecoveryPhaseJson(string Phase, long Bound, long RequestSeq, long Point);
+
+internal sealed record LinkJson(int To, long Sent, long SentAgain, long RoundTripMicros);
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
+[JsonSerializable(typeof(ClusterJson))]
+internal sealed partial class StatusJsonContext : JsonSerializerContext;
