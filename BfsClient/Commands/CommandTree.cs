@@ -43,13 +43,22 @@ internal static class CommandTree
             bfs status
             bfs unmount B:
             """ : """
+            # On one machine:
             bfs cluster init
             bfs cluster start
+            mkdir -p ~/bfs
             bfs mount ~/bfs
             bfs status
-            bfs recover 2
             bfs unmount ~/bfs
             bfs cluster stop
+
+            # On several machines, a to d, and a laptop:
+            bfs cluster create --hosts a.example,b.example,c.example,d.example  # on a
+            bfs join bfs-invitation-...    # on b, c and d: the line that create prints
+            bfs client invite --uid 1000   # on a
+            bfs join bfs-invitation-...    # on the laptop: the line that invite prints
+            mkdir -p ~/bfs                 # on the laptop
+            bfs mount ~/bfs                # on the laptop
             """);
         Help.ShowExamples(root);
         foreach (Command command in All(root))
@@ -65,6 +74,9 @@ internal static class CommandTree
     /// <summary>The words that name a command, without "bfs".</summary>
     public static IEnumerable<string> PathOf(Command command) =>
         command.Parents.FirstOrDefault() is Command parent ? PathOf(parent).Append(command.Name) : [];
+
+    /// <summary>A command as it is typed: "bfs cluster start".</summary>
+    public static string LineOf(Command command) => string.Join(' ', PathOf(command).Prepend("bfs"));
 
     /// <summary>The subcommand with this name or alias; null if there is none.</summary>
     public static Command? Find(Command parent, string word) =>
@@ -83,8 +95,7 @@ internal static class CommandTree
         ParseResult parsed = Parse(root, arguments);
         if (UsageProblem(parsed) is { } problem)
         {
-            string command = string.Join(' ', PathOf(parsed.CommandResult.Command).Prepend("bfs"));
-            return Fail($"{problem}\nTry '{command} --help'.", 2);
+            return Fail($"{problem}\nTry '{LineOf(parsed.CommandResult.Command)} --help'.", UsageError.ExitCode);
         }
         try
         {
@@ -143,11 +154,16 @@ internal static class CommandTree
         {
             return null;
         }
-        string? word = parsed.UnmatchedTokens.FirstOrDefault(t => t.StartsWith('-'))
+        string? first = parsed.UnmatchedTokens.Count > 0 ? parsed.UnmatchedTokens[0] : null;
+        string suggestion = first is null or ['-', ..] ? "" : Suggestion.For(parsed.CommandResult.Command, first);
+        string? option = parsed.UnmatchedTokens.FirstOrDefault(t => t.StartsWith('-'))
             ?? parsed.CommandResult.Tokens.FirstOrDefault(LooksLikeOption)?.Value;
-        return word is not null ? $"unknown option '{word}'"
-            : parsed.UnmatchedTokens.Count > 0 ? $"unknown command or argument '{parsed.UnmatchedTokens[0]}'"
-            : parsed.Errors[0].Message;
+        // The options of a mistyped command are unknown too.
+        if (option is not null && suggestion.Length == 0)
+        {
+            return $"unknown option '{option}'";
+        }
+        return first is null ? parsed.Errors[0].Message : $"unknown command or argument '{first}'{suggestion}";
     }
 
     private static bool LooksLikeOption(Token token) =>

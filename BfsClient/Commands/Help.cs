@@ -41,7 +41,7 @@ internal static class Help
             foreach (string word in parsed.GetValue(words) ?? [])
             {
                 topic = CommandTree.Find(topic, word)
-                    ?? throw new CommandException($"unknown command '{word}'; see bfs help") { ExitCode = 2 };
+                    ?? throw UsageError.Of($"unknown command '{word}'; see bfs help{Suggestion.For(topic, word)}");
             }
             return root.Parse([.. CommandTree.PathOf(topic), "--help"]).Invoke(parsed.InvocationConfiguration);
         });
@@ -63,14 +63,22 @@ internal static class Help
 
         public override int Invoke(ParseResult parseResult)
         {
-            int code = inner.Invoke(parseResult);
+            TextWriter output = parseResult.InvocationConfiguration.Output;
+            int code = 0;
+            if (parseResult.CommandResult.Command is RootCommand root)
+            {
+                Overview.Write(root, output);
+            }
+            else
+            {
+                code = inner.Invoke(parseResult);
+            }
             if (ExamplesOf(parseResult.CommandResult.Command) is { Length: > 0 } lines)
             {
-                TextWriter output = parseResult.InvocationConfiguration.Output;
                 output.WriteLine("Examples:");
                 foreach (string line in lines)
                 {
-                    output.WriteLine("  " + line);
+                    output.WriteLine($"  {line}".TrimEnd());
                 }
                 output.WriteLine();
             }

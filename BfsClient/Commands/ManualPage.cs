@@ -67,7 +67,7 @@ internal static class ManualPage
     {
         foreach (Command command in parent.Subcommands.Where(c => !c.Hidden))
         {
-            string[] usage = ["bfs", .. CommandTree.PathOf(command), .. command.Arguments.Select(Usage)];
+            string[] usage = [CommandTree.LineOf(command), .. command.Arguments.Select(Usage)];
             page.WriteLine($".SS \"{Escape(string.Join(' ', usage))}\"");
             page.WriteLine(Escape(command.Description));
             foreach (string alias in command.Aliases)

@@ -38,7 +38,10 @@ public sealed partial class CommandLineTests : IDisposable
                     {
                         (int exitCode, _, string error) = Run(line);
                         Assert.False(Leak().IsMatch(error), $"{string.Join(' ', line)}: {error}");
-                        refused += exitCode != 0 && error.StartsWith("bfs: ", StringComparison.Ordinal) ? 1 : 0;
+                        if (exitCode != 0 && error.StartsWith("bfs: ", StringComparison.Ordinal))
+                        {
+                            refused++;
+                        }
                     }
                 }
             }
@@ -128,7 +131,7 @@ public sealed partial class CommandLineTests : IDisposable
         Assert.Equal(path, HomePath.Expand(typed));
 
     [Fact]
-    public void A_tilde_is_the_home_of_who_typed_it_unless_an_earlier_version_made_the_directory()
+    public void A_tilde_is_the_typing_user_s_home_unless_an_earlier_version_made_the_directory()
     {
         using var cluster = new ClusterFixture();
         string Status(string environment) => cluster.Work(_temp.File(""),
@@ -163,6 +166,39 @@ public sealed partial class CommandLineTests : IDisposable
         }
         Assert.Contains("--lazy", Run("help", "umount").Output, StringComparison.Ordinal);
         Assert.Equal((1, "", "bfs: nothing is mounted on /usr/share\n"), Run("umount", "/usr/share"));
+    }
+
+    [Fact]
+    public void The_help_lists_each_command_once_under_a_task_and_shows_both_set_ups()
+    {
+        string help = Run("--help").Output;
+        Assert.Equal(_root.Subcommands.Where(c => !c.Hidden).Select(c => c.Name).Order(),
+            Regex.Matches(help, @"^  (\w+)  +[A-Z]", RegexOptions.Multiline).Select(m => m.Groups[1].Value).Order());
+        Assert.Contains("Use the drive:\n  mount ", help, StringComparison.Ordinal);
+        Assert.All(["bfs cluster init", "bfs cluster create --hosts a.example,", "bfs join ", "bfs client invite "],
+            example => Assert.Contains("\n  " + example, help, StringComparison.Ordinal));
+        Assert.All(Help.ExamplesOf(_root).Where(line => line is ['b', ..]), line =>
+            Assert.Empty(CommandTree.Parse(_root, line.Split('#')[0].Trim().Split(' ')[1..]).Errors));
+    }
+
+    [Theory]
+    [InlineData("stauts", "status")]
+    [InlineData("stauts --json", "status")]
+    [InlineData("MOUNT /mnt", "mount")]
+    [InlineData("umont /mnt", "unmount")]
+    [InlineData("admin list", "administrator")]
+    [InlineData("cluster strat", "cluster start")]
+    [InlineData("help snapshot lst", "snapshot list")]
+    [InlineData("frobnicate", null)]
+    [InlineData("relai", null)]
+    [InlineData("status mount", null)]
+    public void A_mistyped_command_gets_the_nearest_visible_one_as_a_suggestion(string line, string? nearest)
+    {
+        (int exitCode, string output, string error) = Run(line.Split(' '));
+        Assert.Equal((2, ""), (exitCode, output));
+        Assert.StartsWith("bfs: unknown command", error, StringComparison.Ordinal);
+        Assert.Equal(nearest is null ? null : $"Did you mean 'bfs {nearest}'?",
+            error.Split('\n').SingleOrDefault(one => one.StartsWith("Did you", StringComparison.Ordinal)));
     }
 
     [Fact]
@@ -222,14 +258,15 @@ public sealed partial class CommandLineTests : IDisposable
     private string[] Line(Command command, Symbol symbol, string value)
     {
         string missing = _temp.File(Guid.NewGuid().ToString("N"));
+        string Usual(Argument argument) => argument.Name == "ID" ? "1" : missing;
+        string[] option = value.Trim().Length == 0 ? [symbol.Name, value] : [$"{symbol.Name}={value}"];
         return
         [
             .. CommandTree.PathOf(command),
-            .. command.Arguments.Select(a => a == symbol ? value : a.Name == "ID" ? "1" : missing),
+            .. command.Arguments.Select(a => a == symbol ? value : Usual(a)),
             .. command.Options.Where(o => o != symbol && (o.Required || o.Name is "--cluster" or "--space"))
                 .SelectMany(o => new[] { o.Name, o.Name == "--space" ? "1G" : missing }),
-            .. symbol is not Option ? [] : value.Trim().Length == 0 ? [symbol.Name, value]
-                : (string[])[$"{symbol.Name}={value}"],
+            .. symbol is Option ? option : [],
         ];
     }
 
