@@ -40,7 +40,10 @@ internal static class Completion
     public static int Answer(RootCommand root, string[] words, TextWriter output)
     {
         // Bash makes three words of "--cluster=x", and two of "--cluster="; the other shells make one.
-        words = words is [.. var first, ['-', '-', ..] option] ? [.. first, .. option.Split('=', 2)] : words;
+        if (words is [.. var first, ['-', '-', ..] option])
+        {
+            words = [.. first, .. option.Split('=', 2)];
+        }
         string current = words is [.., var last] && last != "=" ? last : "";
         string[] before = [.. words.SkipLast(words is [.., "="] ? 0 : 1).Where(word => word != "=")];
         Command command = root;
@@ -71,7 +74,7 @@ internal static class Completion
     {
         if (name.Length == 0 || !name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.'))
         {
-            throw new CommandException($"--name '{name}' is no name of a command") { ExitCode = 2 };
+            throw UsageError.Of($"--name '{name}' is no name of a command");
         }
         return shell switch
         {
@@ -105,8 +108,7 @@ internal static class Completion
                 end
                 complete -c {{name}} -f -a '(__{{name}}_complete)'
                 """,
-            _ => throw new CommandException($"there is no completion for '{shell}'; name bash, zsh or fish")
-            { ExitCode = 2 },
+            _ => throw UsageError.Of($"there is no completion for '{shell}'; name bash, zsh or fish"),
         };
     }
 }

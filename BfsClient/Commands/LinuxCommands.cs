@@ -41,9 +41,8 @@ internal static class LinuxCommands
             TreatUnmatchedTokensAsErrors = false,
             Hidden = true,
         };
-        command.SetAction(int (_) => throw new CommandException(
-            $"replicas run on Linux: use \"bfs {name}\" on one of their machines")
-        { ExitCode = 2 });
+        command.SetAction(int (_) => throw UsageError.Of(
+            $"replicas run on Linux: use \"bfs {name}\" on one of their machines"));
         return command;
     }
 }

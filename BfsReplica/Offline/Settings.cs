@@ -92,8 +92,15 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
         ref readonly Superblock super = ref MemoryMarshal.AsRef<Superblock>(page);
         long rest = (image.Meta.FoundingPages * PageBytes) - offset;
         long stated = ((long)super.DataPage + super.BlockCount) * PageBytes;
-        return super.Magic != Superblock.ExpectedMagic ? null : IsOfSize(super, rest) ? rest
-            : !image.KnowsFoundingSize && stated < rest && IsOfSize(super, stated) ? stated : null;
+        if (super.Magic != Superblock.ExpectedMagic)
+        {
+            return null;
+        }
+        if (IsOfSize(super, rest))
+        {
+            return rest;
+        }
+        return !image.KnowsFoundingSize && stated < rest && IsOfSize(super, stated) ? stated : null;
     }
 
     private static bool IsOfSize(in Superblock super, long bytes) => VolumeLayout.For(bytes) is { Fits: true } layout

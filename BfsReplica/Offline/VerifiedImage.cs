@@ -100,7 +100,10 @@ internal sealed class VerifiedImage : IDisposable
             Image.ReadDigests(family, stored);
             for (int i = 0; i < Fanout; i++)
             {
-                PagesChecked += actual[i].IsZero && stored[i].IsZero ? 0 : 1;
+                if (!actual[i].IsZero || !stored[i].IsZero)
+                {
+                    PagesChecked++;
+                }
                 if (actual[i] != stored[i])
                 {
                     Damaged.Add((family * Fanout) + i);

@@ -65,7 +65,10 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
             for (int i = names.Count - 1; i >= 0; i--)
             {
                 pending.Push((path, names[i].Name, names[i].Inode));
-                _ = path.Length == 0 && _rootNames.Add(PrintableName.Of(names[i].Name));
+                if (path.Length == 0)
+                {
+                    _rootNames.Add(PrintableName.Of(names[i].Name));
+                }
             }
         }
     }
@@ -96,7 +99,10 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
         }
         _visited.Add(number);
         DriveEntry? entry = _reader.Read(path, number);
-        names = entry is not null && isDirectory ? _reader.List(entry.Inode) : names;
+        if (entry is not null && isDirectory)
+        {
+            names = _reader.List(entry.Inode);
+        }
         string? problems = _reader.TakeProblems();
         Report(path, problems);
         if (entry is null)

@@ -48,14 +48,26 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
     {
         handles.BeginRequest(caller.LimitedClient, caller.Client);
         long allocated = volume.Zones.Allocated;
-        bool isRead = ReadRouter.IsReadOnly(op);
-        Errno status = !delegation.Admits(op, reader, caller, isOrdered: !context.ReadOnly, isRead) ? Errno.EDELEGATED
-            : context.ReadOnly && !isRead ? Errno.EROFS
-            : context.ReadOnly || router.IsKnownReadOnly(op)
-                ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
-            : Mutate(op, ref reader, caller, context, ref body);
+        Errno status = Dispatch(op, ref reader, caller, context, ref body);
         conflicts.Charge(volume.Zones.Allocated - allocated);
         return status;
+    }
+
+    private Errno Dispatch(FileOp op, ref WireReader reader, scoped in Caller caller,
+        scoped in ExecutionContext context, ref WireWriter body)
+    {
+        bool isRead = ReadRouter.IsReadOnly(op);
+        if (!delegation.Admits(op, reader, caller, isOrdered: !context.ReadOnly, isRead))
+        {
+            return Errno.EDELEGATED;
+        }
+        if (context.ReadOnly && !isRead)
+        {
+            return Errno.EROFS;
+        }
+        return context.ReadOnly || router.IsKnownReadOnly(op)
+            ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
+            : Mutate(op, ref reader, caller, context, ref body);
     }
 
     private static bool IsWrite(FileOp op, WireReader arguments)
@@ -68,9 +80,15 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         scoped in ExecutionContext context, ref WireWriter body)
     {
         mutation.BeginOperation(caller, reader.Remaining);
-        Errno status = op == FileOp.Changes ? Changes(ref reader, caller, context, ref body)
-            : copies.Admits(op, reader, caller) ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
-            : Errno.ENOSPC;
+        Errno status = Errno.ENOSPC;
+        if (op == FileOp.Changes)
+        {
+            status = Changes(ref reader, caller, context, ref body);
+        }
+        else if (copies.Admits(op, reader, caller))
+        {
+            status = router.Route(op, ref reader, caller, context.ResultPages, ref body);
+        }
         mutation.End();
         // The mount has not predicted such a write, and resends it outside a Changes.
         return status == Errno.ENOSPC && budget.IsTooScattered ? Errno.EOUTDATED : status;
@@ -111,7 +129,10 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         body.U16(0);
         int start = body.Length;
         Errno status = ExecuteChange(change, baseNanos, context, ref body);
-        body = status == Errno.Ok ? body : body.Truncated(start);
+        if (status != Errno.Ok)
+        {
+            body = body.Truncated(start);
+        }
         head.I32((int)status);
         head.U16((ushort)(body.Length - start));
     }

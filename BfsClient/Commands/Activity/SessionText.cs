@@ -39,8 +39,12 @@ internal static class SessionText
     [
         held.Path ?? $"inode {held.Inode}",
         $"{held.Mode} {held.Type}",
-        held is { FirstByte: 0, LastByte: null } ? "all"
-            : held.LastByte is { } last ? $"{held.FirstByte} to {last}" : $"from {held.FirstByte}",
+        held switch
+        {
+            { FirstByte: 0, LastByte: null } => "all",
+            { LastByte: { } last } => $"{held.FirstByte} to {last}",
+            _ => $"from {held.FirstByte}",
+        },
         $"{held.Client} {held.Name}",
     ];
 
@@ -48,9 +52,12 @@ internal static class SessionText
     {
         string?[] parts =
         [
-            client.HoldsDrive ? "the whole drive"
-                : client.HasDelegation ? $"a partial delegation ({Count(client.Recalls, "recall") ?? "no recall"})"
-                : null,
+            client switch
+            {
+                { HoldsDrive: true } => "the whole drive",
+                { HasDelegation: true } => $"a partial delegation ({Count(client.Recalls, "recall") ?? "no recall"})",
+                _ => null,
+            },
             Count(client.Locks, "lock"),
             Count(client.RemovedOpenFiles, "removed file"),
         ];

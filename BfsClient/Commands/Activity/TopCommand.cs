@@ -55,7 +55,7 @@ internal static class TopCommand
             int samples = parsed.GetValue(count) ?? (Console.IsOutputRedirected ? 1 : int.MaxValue);
             if (samples < 1)
             {
-                throw new CommandException($"--count {samples} must be at least 1") { ExitCode = 2 };
+                throw UsageError.Of($"--count {samples} must be at least 1");
             }
             (ClusterDirectory directory, RunningRelay relay) =
                 MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed, cluster));
@@ -80,8 +80,7 @@ internal static class TopCommand
         double? seconds = double.TryParse(pointed.TrimEnd('s', 'S'), NumberStyles.Float, CultureInfo.InvariantCulture,
             out double number) ? number : (double?)Duration.SecondsIn(pointed);
         return seconds is >= MinSeconds and <= MaxSeconds ? TimeSpan.FromSeconds(seconds.Value)
-            : throw new CommandException($"--interval '{text}' must be {MinSeconds} to {MaxSeconds} seconds")
-            { ExitCode = 2 };
+            : throw UsageError.Of($"--interval '{text}' must be {MinSeconds} to {MaxSeconds} seconds");
     }
 
     private static void Show(IEnumerable<TopSample> samples, bool json)

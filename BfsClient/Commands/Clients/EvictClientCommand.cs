@@ -42,10 +42,7 @@ internal static class EvictClientCommand
         ClientId id = ClientNames.Find(members, name);
         if (!members.Clients.Any(client => client.Id == id && client.Exists && !client.IsRevoked))
         {
-            throw new CommandException($"there is no client {id.Value}, or it has been revoked: see bfs client list")
-            {
-                ExitCode = 2,
-            };
+            throw UsageError.Of($"there is no client {id.Value}, or it has been revoked: see bfs client list");
         }
         // A command has no result, and replicas of earlier versions accept it without any effect.
         if (StatusSample.TakeWithoutProbe(directory, members, null, TimeSpan.Zero).Version

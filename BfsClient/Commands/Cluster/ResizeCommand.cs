@@ -54,12 +54,9 @@ internal static class ResizeCommand
     private static long ParseSize(string text)
     {
         long bytes = ByteSize.Parse(text)
-            ?? throw new CommandException(ByteSize.Refusal("SIZE", UserText.Of(text))) { ExitCode = 2 };
+            ?? throw UsageError.Of(ByteSize.Refusal("SIZE", UserText.Of(text)));
         return bytes <= ClusterConfig.MaxServiceStateBytes ? (bytes + PageBytes - 1) / PageBytes * PageBytes
-            : throw new CommandException($"a drive has at most {ByteSize.Text(ClusterConfig.MaxServiceStateBytes)}")
-            {
-                ExitCode = 2,
-            };
+            : throw UsageError.Of($"a drive has at most {ByteSize.Text(ClusterConfig.MaxServiceStateBytes)}");
     }
 
     private static void Resize(ClusterDirectory directory, long bytes, Caution caution)

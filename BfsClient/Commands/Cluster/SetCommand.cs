@@ -43,7 +43,7 @@ internal static class SetCommand
             }
             else if (parsed.GetValue(json))
             {
-                throw new CommandException("--json only shows settings; leave it out to change one") { ExitCode = 2 };
+                throw UsageError.Of("--json only shows settings; leave it out to change one");
             }
             else
             {
@@ -73,7 +73,7 @@ internal static class SetCommand
     {
         if (TunableSettings.Problem(known, settings) is { } problem)
         {
-            throw new CommandException(problem) { ExitCode = 2 };
+            throw UsageError.Of(problem);
         }
         if (!known.CanRecover)
         {

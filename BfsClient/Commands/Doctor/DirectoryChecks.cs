@@ -48,11 +48,16 @@ internal static class DirectoryChecks
         const string check = "disk";
         var disk = new DriveInfo(directory.Path);
         string found = $"{disk.AvailableFreeSpace >> 20} MB free, {disk.DriveFormat}";
-        return s_unsuitable.Contains(disk.DriveFormat)
-            ? Finding.Attention(check, found, "replicas need a disk with ext4, xfs, btrfs or the like")
-            : disk.AvailableFreeSpace < MinBytes ? Finding.Broken(check, found, "make room")
-            : disk.AvailableFreeSpace < LowBytes ? Finding.Attention(check, found, "make room soon")
-            : Finding.Well(check, found);
+        if (s_unsuitable.Contains(disk.DriveFormat))
+        {
+            return Finding.Attention(check, found, "replicas need a disk with ext4, xfs, btrfs or the like");
+        }
+        if (disk.AvailableFreeSpace < MinBytes)
+        {
+            return Finding.Broken(check, found, "make room");
+        }
+        return disk.AvailableFreeSpace < LowBytes
+            ? Finding.Attention(check, found, "make room soon") : Finding.Well(check, found);
     }
 
     /// <summary>Only a note, since no setting makes preallocation work, and scripts that passed still do.</summary>

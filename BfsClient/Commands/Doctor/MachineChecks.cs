@@ -87,10 +87,14 @@ internal static class MachineChecks
     public static Finding Clock(bool alone, int maxSkewMillis)
     {
         const string check = "clock";
-        return alone ? Finding.Well(check, "the only one of this cluster")
-            : Native.ClockIsSynchronized() ? Finding.Well(check, "is synchronized")
+        if (alone)
+        {
+            return Finding.Well(check, "the only one of this cluster");
+        }
+        return Native.ClockIsSynchronized()
+            ? Finding.Well(check, "is synchronized")
             : Finding.Attention(check, "the kernel does not know it to be synchronized",
-                $"clocks must agree to within {maxSkewMillis} ms: sudo apt-get install chrony");
+            $"clocks must agree to within {maxSkewMillis} ms: sudo apt-get install chrony");
     }
 
     public static Finding SocketBuffers(bool alone)

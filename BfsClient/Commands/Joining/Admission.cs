@@ -75,7 +75,10 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
     private MemberChange? FindInstalled(ClusterConfig present)
     {
         MemberChange? change = invitation.FindIn(present);
-        change = change?.Kind == ChangeKind.Invitation ? present.FindAcceptance(change.InvitationKey.Span) : change;
+        if (change?.Kind == ChangeKind.Invitation)
+        {
+            change = present.FindAcceptance(change.InvitationKey.Span);
+        }
         return change is not null && Membership.IsCurrent(present, change)
             && _installation.HasKey(change.Principal, change.PublicKey) ? change : null;
     }

@@ -111,19 +111,22 @@ internal sealed class CreateCommand
     {
         if (parsed.GetValue(_administrators) is [_, ..])
         {
-            throw Refusal("--administrators needs --public-keys; with an invitation, use --signatures alone");
+            throw UsageError.Of("--administrators needs --public-keys; with an invitation, use --signatures alone");
         }
         int machines = invitation.Plan.Hosts.Distinct(StringComparer.OrdinalIgnoreCase).Count();
         if (invitation.Signatures > invitation.Plan.Replicas
             || (invitation.Signatures > 0 && machines > Administrators.MaxCount))
         {
-            throw Refusal($"--signatures is at most the number of hosts, and works for up to {Administrators.MaxCount} "
-                + "of them; for more, name the administrators later (bfs administrator set)");
+            throw UsageError.Of("--signatures is at most the number of hosts, and works for up to "
+                + $"{Administrators.MaxCount} of them; for more, name the administrators later (bfs administrator "
+                + "set)");
         }
         Placement placement = _placement.In(parsed);
         bool isHost = placement.Among(invitation.Outline()).Length > 0;
-        invitation = invitation.Signatures > 0 ? invitation
-            : new Founding(directory, invitation).WithCreatorAsAdministrator();
+        if (invitation.Signatures <= 0)
+        {
+            invitation = new Founding(directory, invitation).WithCreatorAsAdministrator();
+        }
         Output.Say($"Run this on each {(isHost ? "other " : "")}host, until {Expiry.Text(invitation.Expires)}:\n"
             + InvitationText.Command(invitation));
         if (isHost || invitation.Signatures == 0)
@@ -139,7 +142,10 @@ internal sealed class CreateCommand
         string[] hosts = [.. parsed.GetValue(_hosts)!.SelectMany(list =>
             list.Split([',', ' ', '\t', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries))];
         FaultModel faults = _plan.Faults(parsed);
-        hosts = hosts is [var only] ? [.. Enumerable.Repeat(only, faults.MinReplicas())] : hosts;
+        if (hosts is [var only])
+        {
+            hosts = [.. Enumerable.Repeat(only, faults.MinReplicas())];
+        }
         (uint Uid, uint Gid)? owner = parsed.GetValue(_owner) is { } text ? Accounts.Owner("--owner", text) : null;
         var plan = new ClusterPlan
         {
@@ -159,19 +165,23 @@ internal sealed class CreateCommand
         }
         catch (ClusterFileException e)
         {
-            throw Refusal(e.Message + PlanOptions.Alternative(plan));
+            throw UsageError.Of(e.Message + PlanOptions.Alternative(plan));
         }
-        return LocalHosts.LoopbackProblem(hosts) is { } problem ? throw Refusal(problem)
-            : parsed.GetValue(_signatures) < 1 ? throw Refusal("--signatures must be at least 1")
-            : new FoundingInvitation
-            {
-                Secret = RandomNumberGenerator.GetBytes(Invitation.SecretBytes),
-                Expires = _expires.In(parsed),
-                Plan = plan,
-                SharedRoot = owner is null,
-                Signatures = parsed.GetValue(_signatures) ?? 0,
-            };
+        if (LocalHosts.LoopbackProblem(hosts) is { } problem)
+        {
+            throw UsageError.Of(problem);
+        }
+        if (parsed.GetValue(_signatures) < 1)
+        {
+            throw UsageError.Of("--signatures must be at least 1");
+        }
+        return new FoundingInvitation
+        {
+            Secret = RandomNumberGenerator.GetBytes(Invitation.SecretBytes),
+            Expires = _expires.In(parsed),
+            Plan = plan,
+            SharedRoot = owner is null,
+            Signatures = parsed.GetValue(_signatures) ?? 0,
+        };
     }
-
-    private static CommandException Refusal(string problem) => new(problem) { ExitCode = 2 };
 }

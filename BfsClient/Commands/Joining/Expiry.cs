@@ -15,11 +15,8 @@ internal static class Expiry
         decimal seconds = Duration.SecondsIn(text) ?? 0;
         return seconds is >= 1 and <= MaxDays * TimeSpan.SecondsPerDay
             ? DateTimeOffset.FromUnixTimeSeconds(DateTimeOffset.UtcNow.ToUnixTimeSeconds() + (long)seconds + 1)
-            : throw new CommandException(
-                $"--expires '{text}' is no duration of at most {MaxDays} days; write for example {Duration.Examples}")
-            {
-                ExitCode = 2,
-            };
+            : throw UsageError.Of(
+                $"--expires '{text}' is no duration of at most {MaxDays} days; write for example {Duration.Examples}");
     }
 
     /// <summary>In UTC: the machines may be in different time zones.</summary>

@@ -94,11 +94,13 @@ internal sealed class FounderRoll
         }
         string[] others = [.. _cards.Where(card => !card!.Fingerprint.IsZero && !HasConfirmed(card.Replica))
             .Select(card => Name(card!))];
-        return others.Length > 0
-            ? $"the cluster differs from this machine's at {string.Join(", ", others)}. Either the invitation has been "
-                + "used already, or the machines have different invitations or versions of BFS, or a founder has "
-                + $"given out different keys. {StartOver}"
-            : cluster.Administrators.FirstProblem() is { } problem
+        if (others.Length > 0)
+        {
+            return $"the cluster differs from this machine's at {string.Join(", ", others)}. Either the invitation has "
+                + "been used already, or the machines have different invitations or versions of BFS, or a founder has "
+                + $"given out different keys. {StartOver}";
+        }
+        return cluster.Administrators.FirstProblem() is { } problem
             ? $"each machine makes one administrator's key, and {problem}. {StartOver}" : null;
     }
 

@@ -146,9 +146,9 @@ internal sealed class Founding(ClusterDirectory directory, FoundingInvitation in
         foreach ((int i, ReplicaInfo replica) in outline.Replicas.Index())
         {
             int first = Array.FindIndex(found, other => other.Intersect(found[i]).Any());
+            string twin = first >= 0 && first < i ? $" (the same address as replica {first})" : "";
             say($"  replica {i}: {replica.Host}, UDP port {replica.Port}"
-                + (Array.Exists(own, r => r.Id == replica.Id) ? " (this machine)"
-                : first >= 0 && first < i ? $" (the same address as replica {first})" : ""));
+                + (Array.Exists(own, r => r.Id == replica.Id) ? " (this machine)" : twin));
         }
     }
 }

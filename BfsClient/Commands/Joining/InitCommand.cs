@@ -92,11 +92,11 @@ internal sealed class InitCommand
         (ClusterMode mode, FaultModel faults) = (Mode(parsed), _plan.Faults(parsed));
         string[] hosts = parsed.GetValue(_hosts)!
             .Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        int replicated = hosts.Length > 1 ? hosts.Length : faults.MinReplicas();
         return new ClusterPlan
         {
             MulticastGroup = parsed.GetValue(_multicast),
-            Replicas = parsed.GetValue(_replicas)
-                ?? (mode == ClusterMode.NoRep ? 1 : hosts.Length > 1 ? hosts.Length : faults.MinReplicas()),
+            Replicas = parsed.GetValue(_replicas) ?? (mode == ClusterMode.NoRep ? 1 : replicated),
             Mode = mode,
             Tolerates = faults,
             Hosts = hosts,
@@ -111,11 +111,11 @@ internal sealed class InitCommand
 
     private ClusterMode Mode(ParseResult parsed) => (parsed.GetValue(_noRep), parsed.GetValue(_bftPk)) switch
     {
-        (true, true) => throw Refusal("--bft-pk and --no-rep cannot be combined"),
+        (true, true) => throw UsageError.Of("--bft-pk and --no-rep cannot be combined"),
         (true, _) when _plan.NamesFaults(parsed) =>
-            throw Refusal("--no-rep is one server, which tolerates no fault: leave out --no-rep or --tolerate"),
+            throw UsageError.Of("--no-rep is one server, which tolerates no fault: leave out --no-rep or --tolerate"),
         (_, true) when _plan.Faults(parsed) == FaultModel.Crashes =>
-            throw Refusal("--bft-pk signs messages against liars: leave out --bft-pk or --tolerate crashes"),
+            throw UsageError.Of("--bft-pk signs messages against liars: leave out --bft-pk or --tolerate crashes"),
         (true, _) => ClusterMode.NoRep,
         (_, true) => ClusterMode.BftPk,
         _ => ClusterMode.Bft,
@@ -126,18 +126,24 @@ internal sealed class InitCommand
         ClusterConfig config;
         try
         {
-            plan = port is { } given ? plan with { BasePort = given } : plan;
+            if (port is { } given)
+            {
+                plan = plan with { BasePort = given };
+            }
             ClusterFounder.Check(plan);
             if (LocalHosts.LoopbackProblem(plan.Hosts) is { } problem)
             {
-                throw Refusal(problem);
+                throw UsageError.Of(problem);
             }
-            plan = port is null ? plan with { BasePort = FindPort(directory, plan) } : plan;
+            if (port is null)
+            {
+                plan = plan with { BasePort = FindPort(directory, plan) };
+            }
             config = ClusterFounder.Create(directory, plan);
         }
         catch (ClusterFileException e) when (!File.Exists(directory.ClusterFile))
         {
-            throw new CommandException(e.Message + PlanOptions.Alternative(plan), e) { ExitCode = 2 };
+            throw UsageError.Of(e.Message + PlanOptions.Alternative(plan));
         }
         Output.Say(config.Mode == ClusterMode.NoRep
             ? $"made an unreplicated server in {directory.Path}: {ByteSize.Text(config.ServiceStateBytes)}, UDP port "
@@ -176,6 +182,4 @@ internal sealed class InitCommand
         }
         throw new CommandException($"no free UDP ports were found from {LowestPort} on; choose some with --port");
     }
-
-    private static CommandException Refusal(string problem) => new(problem) { ExitCode = 2 };
 }

@@ -27,8 +27,11 @@ internal sealed class Installation(ClusterDirectory directory)
     public void RequireFree(int principal, string pendingKey)
     {
         string key = KeyFileOf(principal);
-        string? remnant = File.Exists(key) && !AreSame(key, pendingKey) ? key
-            : principal >= Limits.FirstClientId ? null : ClusterFounder.StateOf(directory, new ReplicaId(principal));
+        string? remnant = File.Exists(key) && !AreSame(key, pendingKey) ? key : null;
+        if (principal < Limits.FirstClientId)
+        {
+            remnant ??= ClusterFounder.StateOf(directory, new ReplicaId(principal));
+        }
         if (remnant is not null && !File.Exists(directory.ClusterFile))
         {
             throw new CommandException($"{remnant} belongs to another cluster, whose cluster.json is missing. Choose "

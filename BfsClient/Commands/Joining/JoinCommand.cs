@@ -88,9 +88,8 @@ internal static class JoinCommand
 
     private static string Read(string file)
     {
-        byte[] bytes = (File.Exists(file) ? SmallFile.Read(file, MaxFileBytes) : null) ?? throw new CommandException(
-            $"{file} is neither an invitation, which starts with {InvitationText.Prefix}, nor a file that holds one")
-        { ExitCode = 2 };
+        byte[] bytes = (File.Exists(file) ? SmallFile.Read(file, MaxFileBytes) : null) ?? throw UsageError.Of(
+            $"{file} is neither an invitation, which starts with {InvitationText.Prefix}, nor a file that holds one");
         using var reader = new StreamReader(new MemoryStream(bytes));
         return reader.ReadToEnd();
     }
@@ -99,7 +98,7 @@ internal static class JoinCommand
     {
         if (caution.DryRun)
         {
-            throw new CommandException("--dry-run works only with an invitation to a running cluster") { ExitCode = 2 };
+            throw UsageError.Of("--dry-run works only with an invitation to a running cluster");
         }
     }
 }

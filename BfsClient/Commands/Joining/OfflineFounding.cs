@@ -18,7 +18,7 @@ internal sealed partial class OfflineFounding(ClusterDirectory directory, Foundi
             .Select(PublicKeyText.Parse)];
         if (keys.Length != terms.Plan.Replicas || keys.DistinctBy(Convert.ToHexString).Count() != keys.Length)
         {
-            throw Refusal(
+            throw UsageError.Of(
                 $"--public-keys needs {terms.Plan.Replicas} different keys, one from \"bfs key\" on each host");
         }
         ClusterConfig cluster = terms.Cluster(keys, AdministratorsOf(named));
@@ -42,8 +42,8 @@ internal sealed partial class OfflineFounding(ClusterDirectory directory, Foundi
     {
         if (named.Count == 0 ? terms.Signatures > 0 : named.Count > 1 && terms.Signatures == 0)
         {
-            throw Refusal("with --public-keys, --administrators names the administrators and --signatures says how "
-                + "many of them must sign: give both, or neither");
+            throw UsageError.Of("with --public-keys, --administrators names the administrators and --signatures says "
+                + "how many of them must sign: give both, or neither");
         }
         if (named.Count == 0)
         {
@@ -52,10 +52,8 @@ internal sealed partial class OfflineFounding(ClusterDirectory directory, Foundi
             return Administrators.Single(PendingJoin.KeyAt(directory.AdministratorKey));
         }
         var administrators = new Administrators(named, Math.Max(1, terms.Signatures));
-        return administrators.FirstProblem() is { } problem ? throw Refusal(problem) : administrators;
+        return administrators.FirstProblem() is { } problem ? throw UsageError.Of(problem) : administrators;
     }
-
-    private static CommandException Refusal(string problem) => new(problem) { ExitCode = 2 };
 
     [GeneratedRegex($"(?={PublicKeyText.Prefix})", RegexOptions.IgnoreCase)]
     private static partial Regex BeforeKey();

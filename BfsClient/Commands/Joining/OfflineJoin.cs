@@ -33,7 +33,10 @@ internal sealed class OfflineJoin(ClusterDirectory directory)
             throw _installation.HasAnotherCluster(present);
         }
         // An outdated copy may give this key a place that a newer key of this machine has taken.
-        members = present?.LastNumber > members.LastNumber ? present : members;
+        if (present?.LastNumber > members.LastNumber)
+        {
+            members = present;
+        }
         using IDisposable alone = _pending.Begin();
         if (PrincipalIn(members) is null && File.Exists(_pending.MemberKey))
         {

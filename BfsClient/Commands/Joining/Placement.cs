@@ -16,7 +16,7 @@ internal sealed record Placement(IReadOnlyList<int> Replicas, string? Listen)
     {
         if (Replicas.Where(id => id < 0 || id >= outline.N).ToArray() is [var unknown, ..])
         {
-            throw Refusal($"there is no replica {unknown}; they are 0 to {outline.N - 1}");
+            throw UsageError.Of($"there is no replica {unknown}; they are 0 to {outline.N - 1}");
         }
         ReplicaInfo[] own = [.. outline.Replicas
             .Where(r => Replicas.Count > 0 ? Replicas.Contains(r.Id.Value) : LocalHosts.IsLocal(r.Host))];
@@ -29,7 +29,7 @@ internal sealed record Placement(IReadOnlyList<int> Replicas, string? Listen)
     {
         if (Replicas.Count > 0 && !Replicas.Contains(replica.Id.Value))
         {
-            throw Refusal($"this machine is to be replica {replica.Id.Value}: leave --replica out");
+            throw UsageError.Of($"this machine is to be replica {replica.Id.Value}: leave --replica out");
         }
         if (Listen is null)
         {
@@ -37,13 +37,17 @@ internal sealed record Placement(IReadOnlyList<int> Replicas, string? Listen)
                 $"replica {replica.Id.Value} is to run on {replica.Host}, which is not this machine: run the command "
                 + "there. If this machine is behind NAT or has a cloud address, add: --listen 0.0.0.0");
         }
-        IPEndPoint listen = ListenFile.ParseAddress(Listen.Trim(), replica.Port) ?? throw Refusal(
+        IPEndPoint listen = ListenFile.ParseAddress(Listen.Trim(), replica.Port) ?? throw UsageError.Of(
             $"\"{Listen}\" is no address to listen on; use for example 0.0.0.0, 192.168.1.20 or 192.168.1.20:7100");
-        return !ReplicaAddresses.CanBind(listen.Address)
-            ? throw new CommandException($"{listen.Address} is no address of this machine; see: ip address")
-            : IPAddress.IsLoopback(listen.Address) && !HostSyntax.IsLoopback(replica.Host)
-            ? throw new CommandException($"no other machine can be reached from {listen.Address}; use 0.0.0.0")
-            : replica with { Listen = listen };
+        if (!ReplicaAddresses.CanBind(listen.Address))
+        {
+            throw new CommandException($"{listen.Address} is no address of this machine; see: ip address");
+        }
+        if (IPAddress.IsLoopback(listen.Address) && !HostSyntax.IsLoopback(replica.Host))
+        {
+            throw new CommandException($"no other machine can be reached from {listen.Address}; use 0.0.0.0");
+        }
+        return replica with { Listen = listen };
     }
 
     public static CommandException NoHost(ClusterConfig outline) => new("this machine is none of the hosts ("
@@ -63,6 +67,4 @@ internal sealed record Placement(IReadOnlyList<int> Replicas, string? Listen)
                 + $"{cause.Message}. Stop the program that has the port (ss -ulpn), or ask for an invitation with "
                 + "another --port"
             : e.Message, e);
-
-    private static CommandException Refusal(string problem) => new(problem) { ExitCode = 2 };
 }

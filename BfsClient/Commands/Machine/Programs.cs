@@ -49,8 +49,11 @@ internal static class Programs
         string? process = Environment.ProcessPath;
         // As a .NET tool this process has an executable of its own; the runtime is in shared/NAME/VERSION.
         string beside = Path.GetFullPath(Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "../../..", "dotnet"));
-        return [Path.GetFileNameWithoutExtension(process) == "dotnet" ? process!
-            : File.Exists(beside) ? beside : "dotnet", program];
+        if (Path.GetFileNameWithoutExtension(process) == "dotnet")
+        {
+            return [process!, program];
+        }
+        return [File.Exists(beside) ? beside : "dotnet", program];
     }
 
     /// <summary>Runs a system program and waits for it to exit.</summary>

@@ -60,7 +60,8 @@ internal static class Systemd
         {
             bool isPlain = char.IsAsciiLetterOrDigit((char)b) || b is (byte)':' or (byte)'_'
                 || (b == '.' && name.Length > 0);
-            name.Append(b == '/' ? "-" : isPlain ? ((char)b).ToString() : $"\\x{b:x2}");
+            string escaped = b == '/' ? "-" : $"\\x{b:x2}";
+            name.Append(isPlain ? ((char)b).ToString() : escaped);
         }
         return name.Length == 0 ? "-" : name.ToString();
     }

@@ -9,8 +9,6 @@ namespace BfsClient.Commands.Members;
 /// <summary>bfs administrator list, key, set and rotate: who may change the cluster.</summary>
 internal static class AdministratorCommands
 {
-    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
-
     public static Command Create() => new("administrator", "Say who may change the cluster, and how many must agree")
     {
         List(), Key(), Set(), Rotate(),
@@ -52,16 +50,13 @@ internal static class AdministratorCommands
             string chosen = (parsed.GetValue(name) ?? Environment.UserName).Trim();
             if (!AdministratorList.IsName(chosen))
             {
-                throw new CommandException($"\"{chosen}\" is no name: give --name with letters, digits and . _ @ -")
-                {
-                    ExitCode = 2,
-                };
+                throw UsageError.Of($"\"{chosen}\" is no name: give --name with letters, digits and . _ @ -");
             }
             bool exists = File.Exists(directory.AdministratorKey);
             if (!exists)
             {
-                Array.ForEach([directory.Path, directory.Keys], path => _ = OperatingSystem.IsWindows()
-                    ? Directory.CreateDirectory(path) : Directory.CreateDirectory(path, OwnerOnly));
+                ClusterFounder.MakePrivate(directory.Path);
+                ClusterFounder.MakePrivate(directory.Keys);
             }
             byte[] key = exists ? KeyFiles.ReadPublic(directory.AdministratorKey)
                 : KeyFiles.Create(directory.AdministratorKey);
@@ -110,10 +105,7 @@ internal static class AdministratorCommands
             var next = new Administrators(keys, parsed.GetValue(signatures) ?? present.Threshold);
             if (next.FirstProblem() is { } problem)
             {
-                throw new CommandException($"{problem}. Nothing was changed; see bfs administrator set --help")
-                {
-                    ExitCode = 2,
-                };
+                throw UsageError.Of($"{problem}. Nothing was changed; see bfs administrator set --help");
             }
             if (PendingKeys.TryReadPublic(directory.AdministratorKey) is { } own && next.IndexOf(own) < 0
                 && present.IndexOf(own) is >= 0 and var index)

@@ -25,17 +25,17 @@ internal static partial class AdministratorList
             string name = parts[0];
             if (!IsName(name) || PastedText.Contains(PublicKeyText.Prefix, name))
             {
-                throw Refusal($"\"{name}\" is no name: write each administrator as NAME=KEY, with a name of letters, "
-                    + "digits and . _ @ -");
+                throw UsageError.Of($"\"{name}\" is no name: write each administrator as NAME=KEY, with a name of "
+                    + "letters, digits and . _ @ -");
             }
             if (found.Exists(other => other.Name.Equals(name, StringComparison.OrdinalIgnoreCase)))
             {
-                throw Refusal($"{name} is named twice");
+                throw UsageError.Of($"{name} is named twice");
             }
             found.Add(parts is [_, var key] ? new Administrator(name, ParseKey(name, key, words))
                 : present?.Keys.FirstOrDefault(a => a.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
-                    ?? throw Refusal($"{name} is no administrator yet: give {name}=KEY, as \"bfs administrator key\" "
-                        + "prints it on that person's machine"));
+                    ?? throw UsageError.Of($"{name} is no administrator yet: give {name}=KEY, as \"bfs administrator "
+                        + "key\" prints it on that person's machine"));
         }
         return found;
     }
@@ -53,11 +53,9 @@ internal static partial class AdministratorList
         }
         catch (CommandException e)
         {
-            throw Refusal($"{name}: {e.Message}");
+            throw UsageError.Of($"{name}: {e.Message}");
         }
     }
-
-    private static CommandException Refusal(string problem) => new(problem) { ExitCode = 2 };
 
     [GeneratedRegex(@"^[\w.@][\w.@-]*\z")]
     private static partial Regex Name();

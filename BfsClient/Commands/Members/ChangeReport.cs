@@ -38,10 +38,12 @@ internal static class ChangeReport
     {
         string keyFile = directory.ReplicaKey(new ReplicaId(change.Principal));
         string start = $"bfs replica start {change.Principal}";
-        return $"{NewAddress(change)} "
-            + (!Holds(keyFile, change) ? ForKeyElsewhere(members, change)
-                : LocalHosts.IsLocal(change.Host) ? $"Run: {start}"
-                : $"Copy cluster.json and members/ there, move {keyFile} there, and run: {start}");
+        if (!Holds(keyFile, change))
+        {
+            return $"{NewAddress(change)} {ForKeyElsewhere(members, change)}";
+        }
+        return $"{NewAddress(change)} " + (LocalHosts.IsLocal(change.Host)
+            ? $"Run: {start}" : $"Copy cluster.json and members/ there, move {keyFile} there, and run: {start}");
     }
 
     private static string NewAddress(MemberChange change) =>

@@ -29,10 +29,7 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         }];
         if (change.Kind == ChangeKind.Member && !change.Revokes && OwnerOf(members, change.PublicKey) is { } owner)
         {
-            throw new CommandException($"this public key is or was that of {owner}: make a new key on the new machine")
-            {
-                ExitCode = 2,
-            };
+            throw UsageError.Of($"this public key is or was that of {owner}: make a new key on the new machine");
         }
         if (change.Kind == ChangeKind.Invitation && isReplica && members.Invitations.FirstOrDefault(open =>
             open.Principal < Limits.FirstClientId && open.Principal != change.Principal

@@ -118,10 +118,13 @@ internal static class ChangeText
         foreach (Administrator one in next.Keys)
         {
             int index = now.IndexOf(one.PublicKey.Span);
-            yield return $"{UserText.Of(one.Name)}: " + (index < 0 ? "a NEW key"
-                + (showsKey ? $" with the fingerprint {PublicKeyText.Fingerprint(one.PublicKey.Span)}" : "")
-                : now.Keys[index].Name == one.Name ? "the same key"
-                : $"the key of {UserText.Of(now.Keys[index].Name)}");
+            yield return $"{UserText.Of(one.Name)}: " + index switch
+            {
+                < 0 when showsKey => $"a NEW key with the fingerprint {PublicKeyText.Fingerprint(one.PublicKey.Span)}",
+                < 0 => "a NEW key",
+                _ when now.Keys[index].Name == one.Name => "the same key",
+                _ => $"the key of {UserText.Of(now.Keys[index].Name)}",
+            };
         }
         if (now.Keys.Where(a => next.IndexOf(a.PublicKey.Span) < 0).ToArray() is [_, ..] retired)
         {

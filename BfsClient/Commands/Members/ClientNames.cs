@@ -38,9 +38,11 @@ internal static class ClientNames
             .Concat(members.Invitations.Where(open => open.Principal >= Limits.FirstClientId
                 && !open.HasExpired(nowNanos) && AreSame(open.Name, name)).Select(open => open.Principal))
             .Where(id => id != place.Value).Cast<int?>().FirstOrDefault();
-        return NumberIn(name) is not null ? $"the name {name.Trim()} would be read as a client's number"
-            : other is null ? null
-            : $"client {other} is named \"{UserText.Of(name)}\" already (bfs client list)";
+        if (NumberIn(name) is not null)
+        {
+            return $"the name {name.Trim()} would be read as a client's number";
+        }
+        return other is null ? null : $"client {other} is named \"{UserText.Of(name)}\" already (bfs client list)";
     }
 
     private static int? NumberIn(string text) =>

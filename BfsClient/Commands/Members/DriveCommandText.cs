@@ -18,8 +18,12 @@ internal static class DriveCommandText
         }
         string?[] parts =
         [
-            command.Deleted.Count == 0 ? null : (command.Deleted.Count == 1 ? "delete the snapshot with the id "
-                : $"delete the {command.Deleted.Count} snapshots with the ids ") + string.Join(", ", command.Deleted),
+            command.Deleted.Count switch
+            {
+                0 => null,
+                1 => $"delete the snapshot with the id {command.Deleted[0]}",
+                int count => $"delete the {count} snapshots with the ids {string.Join(", ", command.Deleted)}",
+            },
             command.Schedule is { } schedule ? $"set the schedule of snapshots to: {Of(schedule)}" : null,
         ];
         return parts is [null, null] ? "do nothing" : string.Join(", and ", parts.OfType<string>());
@@ -58,8 +62,12 @@ internal static class DriveCommandText
         {
             return days == 1 ? "1 day" : $"{days} days";
         }
-        string exact = seconds % TimeSpan.SecondsPerHour == 0 ? $"{seconds / TimeSpan.SecondsPerHour} h"
-            : seconds % TimeSpan.SecondsPerMinute == 0 ? $"{seconds / TimeSpan.SecondsPerMinute} min" : $"{seconds} s";
+        string exact = (seconds % TimeSpan.SecondsPerHour, seconds % TimeSpan.SecondsPerMinute) switch
+        {
+            (0, _) => $"{seconds / TimeSpan.SecondsPerHour} h",
+            (_, 0) => $"{seconds / TimeSpan.SecondsPerMinute} min",
+            _ => $"{seconds} s",
+        };
         return days < 2 ? exact : $"{exact} (over {days} days)";
     }
 }

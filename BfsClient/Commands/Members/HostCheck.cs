@@ -137,7 +137,7 @@ internal static class HostCheck
     {
         if (problem is not null)
         {
-            throw new CommandException(problem) { ExitCode = 2 };
+            throw UsageError.Of(problem);
         }
     }
 }

@@ -23,10 +23,11 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
         Table table = new Table().Border(TableBorder.Rounded).AddColumns("client", "name", "may act as", "key");
         foreach ((ClientInfo client, bool keyIsHere, MemberChange? invitation) in rows)
         {
+            string key = keyIsHere ? "here" : "";
             table.AddRow($"{client.Id.Value}", UserText.Markup(client.Name),
                 client.IsRevoked ? "nobody: it was revoked"
                     : ChangeText.Rights(client.AllowedUids, client.AllowedGids, client.RootSquash),
-                invitation is not null ? $"invited until {ChangeText.Expiry(invitation)}" : keyIsHere ? "here" : "");
+                invitation is not null ? $"invited until {ChangeText.Expiry(invitation)}" : key);
         }
         Output.Rich.Write(table);
     }
@@ -70,21 +71,31 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
         }
     }
 
-    private Row? RowOf(ClientInfo client, long nowNanos) =>
-        client.Exists || client.IsRevoked ? new Row(client, File.Exists(directory.ClientKey(client.Id)), null)
-        : members.Invitations.FirstOrDefault(i => i.Principal == client.Id.Value) is { } open
-            && !open.HasExpired(nowNanos)
-            ? new Row(new ClientInfo(client.Id, open.Name, default, open.RootSquash, open.AllowedUids)
-            {
-                AllowedGids = open.AllowedGids,
-            }, KeyIsHere: false, open)
-            : null;
+    private Row? RowOf(ClientInfo client, long nowNanos)
+    {
+        if (client.Exists || client.IsRevoked)
+        {
+            return new Row(client, File.Exists(directory.ClientKey(client.Id)), null);
+        }
+        MemberChange? open = members.Invitations.FirstOrDefault(i => i.Principal == client.Id.Value);
+        if (open is null || open.HasExpired(nowNanos))
+        {
+            return null;
+        }
+        var invited = new ClientInfo(client.Id, open.Name, default, open.RootSquash, open.AllowedUids);
+        return new Row(invited with { AllowedGids = open.AllowedGids }, KeyIsHere: false, open);
+    }
 
     private static JsonObject ToJson(Row row) => new()
     {
         ["id"] = row.Client.Id.Value,
         ["name"] = row.Client.Name,
-        ["state"] = row.Invitation is not null ? "invited" : row.Client.IsRevoked ? "revoked" : "member",
+        ["state"] = row switch
+        {
+            { Invitation: not null } => "invited",
+            { Client.IsRevoked: true } => "revoked",
+            _ => "member",
+        },
         ["uids"] = new JsonArray([.. row.Client.AllowedUids.Select(id => JsonValue.Create(id))]),
         ["gids"] = new JsonArray([.. row.Client.AllowedGids.Select(id => JsonValue.Create(id))]),
         ["rootSquash"] = row.Client.RootSquash,

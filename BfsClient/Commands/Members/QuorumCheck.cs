@@ -69,14 +69,19 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
     {
         string[] obstacles = Obstacles(spared);
         int left = members.N - 1 - obstacles.Length;
-        return left >= members.Quorum ? null
-            : answers.All(answer => answer is null)
-            ? $"no replica answers, so it is unknown whether the drive needs replica {spared.Value}. This machine may "
-                + "be overloaded or cut off: see bfs doctor"
-            : (HasStopped ? "the drive has stopped" : $"the drive would stop without replica {spared.Value}")
-                + $": it needs {members.Quorum} replicas, and "
-                + string.Join(", ", obstacles.DefaultIfEmpty("has no other"))
-                + ". Repair that first; bfs status --wait 600 returns when all have caught up";
+        if (left >= members.Quorum)
+        {
+            return null;
+        }
+        if (answers.All(answer => answer is null))
+        {
+            return $"no replica answers, so it is unknown whether the drive needs replica {spared.Value}. This machine "
+                + "may be overloaded or cut off: see bfs doctor";
+        }
+        return (HasStopped ? "the drive has stopped" : $"the drive would stop without replica {spared.Value}")
+            + $": it needs {members.Quorum} replicas, and "
+            + string.Join(", ", obstacles.DefaultIfEmpty("has no other"))
+            + ". Repair that first; bfs status --wait 600 returns when all have caught up";
     }
 
     /// <summary>What is left if the drive can spare a replica, as a sentence.</summary>

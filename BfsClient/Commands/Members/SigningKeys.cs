@@ -18,9 +18,9 @@ internal sealed class SigningKeys : IDisposable
     public SigningKeys(ClusterDirectory directory, ClusterConfig members, MemberChange change, KeySigner[] given)
     {
         (_directory, _members, _byOperators) = (directory, members, change.ByOperators);
-        IEnumerable<string> files = given.Length > 0 ? []
-            : _byOperators ? members.Replicas.Select(r => directory.ReplicaKey(r.Id)) : [directory.AdministratorKey];
-        _opened = [.. files.Where(File.Exists).Select(KeyFiles.Open)];
+        IEnumerable<string> files =
+            _byOperators ? members.Replicas.Select(r => directory.ReplicaKey(r.Id)) : [directory.AdministratorKey];
+        _opened = given.Length > 0 ? [] : [.. files.Where(File.Exists).Select(KeyFiles.Open)];
         _entitled = given.Length > 0 ? given
             : Array.FindAll(_opened, key => change.SignersIn(members).Includes(key.PublicKey));
     }
@@ -33,10 +33,13 @@ internal sealed class SigningKeys : IDisposable
     /// <summary>Why the administrator's key of a machine cannot sign, and what to do.</summary>
     /// <param name="key">Null if there is none.</param>
     public static string Problem(ClusterDirectory directory, ClusterConfig members, byte[]? key) =>
-        (key is null ? $"there is no administrator's key here ({directory.AdministratorKey})"
-        : FormerName(members, key) is { } name
-            ? $"{directory.AdministratorKey} is a retired key of {UserText.Of(name)}, and signs nothing any more"
-            : $"{directory.AdministratorKey} is not the key of an administrator of this cluster")
+        key switch
+        {
+            null => $"there is no administrator's key here ({directory.AdministratorKey})",
+            _ when FormerName(members, key) is { } name =>
+                $"{directory.AdministratorKey} is a retired key of {UserText.Of(name)}, and signs nothing any more",
+            _ => $"{directory.AdministratorKey} is not the key of an administrator of this cluster",
+        }
         + $". Run the command where the key of {ChangeText.Names(members.Administrators.Keys, " or ")} is (bfs "
         + "administrator list). If the keys are lost, see: bfs administrator set --help";
 

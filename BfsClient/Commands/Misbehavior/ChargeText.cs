@@ -51,11 +51,19 @@ internal sealed class ChargeText(ClusterConfig config, long nowNanos, TimeZoneIn
         string.Join(", ", witnesses.Take(MaxWitnessesNamed).Select(Name))
         + (witnesses.Count > MaxWitnessesNamed ? $" and {witnesses.Count - MaxWitnessesNamed} more" : "");
 
-    private string Name(Witness witness) =>
-        witness.MountPoint is { } mountPoint ? $"the mount on {UserText.Of(mountPoint)}"
-        : witness.Principal < config.N ? $"replica {witness.Principal}"
-        : config.FindClient(new ClientId(witness.Principal)) is { Name.Length: > 0 } client
+    private string Name(Witness witness)
+    {
+        if (witness.MountPoint is { } mountPoint)
+        {
+            return $"the mount on {UserText.Of(mountPoint)}";
+        }
+        if (witness.Principal < config.N)
+        {
+            return $"replica {witness.Principal}";
+        }
+        return config.FindClient(new ClientId(witness.Principal)) is { Name.Length: > 0 } client
             ? $"client {witness.Principal} \"{UserText.Of(client.Name)}\"" : $"client {witness.Principal}";
+    }
 
     /// <summary>Local time, with the date unless that is today.</summary>
     private string Clock(long nanos)

@@ -47,7 +47,7 @@ internal static class FaultCommands
             }
             if ((mask >> replica.Value & 1) != 0)
             {
-                throw new CommandException($"replica {replica.Value} cannot be cut off from itself") { ExitCode = 2 };
+                throw UsageError.Of($"replica {replica.Value} cannot be cut off from itself");
             }
             bool both = parsed.GetValue(incoming) == parsed.GetValue(outgoing);
             return Report(Send(config, replica, both || parsed.GetValue(incoming) ? mask : 0, both
@@ -93,10 +93,7 @@ internal static class FaultCommands
         foreach (string word in words.SelectMany(w => w.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries)))
         {
             lies |= LieNames.Contains(word, StringComparer.OrdinalIgnoreCase) ? Enum.Parse<Lies>(word, ignoreCase: true)
-                : throw new CommandException($"'{word}' is no kind of lie: use {string.Join(", ", LieNames)}")
-                {
-                    ExitCode = 2,
-                };
+                : throw UsageError.Of($"'{word}' is no kind of lie: use {string.Join(", ", LieNames)}");
         }
         return lies == Lies.None ? Lies.Replies | Lies.Votes : lies;
     }

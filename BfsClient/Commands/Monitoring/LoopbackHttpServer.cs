@@ -106,11 +106,14 @@ internal sealed class LoopbackHttpServer : IDisposable
         string[] head = await ReadHeadAsync(connection, timeout.Token).ConfigureAwait(false);
         timeout.CancelAfter(Timeout.InfiniteTimeSpan);
         string[] request = head.Length > 0 ? head[0].Split(' ') : [];
-        HttpReply reply = request is not [var method, ['/', ..] target, _]
-            ? HttpReply.Line(HttpStatusCode.BadRequest, "malformed request")
-            : method is not ("GET" or "HEAD") ? HttpReply.Line(HttpStatusCode.MethodNotAllowed, "only GET and HEAD")
-            : !head.All(NamesNoOtherHost) ? HttpReply.Line(HttpStatusCode.Forbidden, "use the host name localhost")
-            : await AnswerAsync(target.Split('?')[0], end).ConfigureAwait(false);
+        HttpReply reply = request switch
+        {
+            not [_, ['/', ..], _] => HttpReply.Line(HttpStatusCode.BadRequest, "malformed request"),
+            not ["GET" or "HEAD", ..] => HttpReply.Line(HttpStatusCode.MethodNotAllowed, "only GET and HEAD"),
+            _ when !head.All(NamesNoOtherHost) =>
+                HttpReply.Line(HttpStatusCode.Forbidden, "use the host name localhost"),
+            _ => await AnswerAsync(request[1].Split('?')[0], end).ConfigureAwait(false),
+        };
         timeout.CancelAfter(s_timeout);
         await connection.SendAsync(Encode(reply, withBody: request is not ["HEAD", ..]), timeout.Token)
             .ConfigureAwait(false);

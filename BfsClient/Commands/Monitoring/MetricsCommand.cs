@@ -48,7 +48,7 @@ internal static class MetricsCommand
 
     /// <exception cref="CommandException">The option's value is no TCP port.</exception>
     public static int RequirePort(string option, int port) => port is >= 1 and <= 65_535 ? port
-        : throw new CommandException($"{option} must be from 1 to 65535") { ExitCode = 2 };
+        : throw UsageError.Of($"{option} must be from 1 to 65535");
 
     private static LoopbackHttpServer Listen(int port, MonitoringServer monitoring)
     {

@@ -75,7 +75,7 @@ internal static class StatusPage
             Html.Time(ChargeText.TimeOf(charge.FirstNanos)), Html.Time(ChargeText.TimeOf(charge.LastNanos)),
             charge.State == ChargeState.Open ? "not since" : Html.Time(ChargeText.TimeOf(charge.RecoveredNanos)),
         ],
-        charge.State == ChargeState.Ended ? "" : charge.IsConfirmed ? "critical" : "warning"
+        charge switch { { State: ChargeState.Ended } => "", { IsConfirmed: true } => "critical", _ => "warning" }
     );
 
     private static Html Replicas(ClusterStatus status) => Section("replicas", "Replicas",

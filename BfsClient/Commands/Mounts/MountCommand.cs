@@ -89,7 +89,7 @@ internal static class MountCommand
     private static RelayPlan Plan(ClusterDirectory directory, ClientId? client, string mountPoint, string options) =>
         MountOptions.TryParse(options, out MountOptions mount, out string error)
             ? new RelayPlan(directory, client, MountPoints.Resolve(mountPoint), mount, options)
-            : throw new CommandException(error) { ExitCode = 2 };
+            : throw UsageError.Of(error);
 
     private static int Foreground(RelayPlan plan)
     {

@@ -58,7 +58,7 @@ internal static class MountHelperCommands
     /// <summary>The cluster's directory, as fstab and the mount table name it.</summary>
     internal static ClusterDirectory ClusterOf(string source) =>
         source is "" or SourcePrefix
-            ? throw new CommandException("name the cluster's directory, as in bfs:/srv/bfs") { ExitCode = 2 }
+            ? throw UsageError.Of("name the cluster's directory, as in bfs:/srv/bfs")
             : new(source.StartsWith(SourcePrefix, StringComparison.Ordinal) ? source[SourcePrefix.Length..] : source);
 
     /// <summary>Only the known options, for "mount -s".</summary>

@@ -41,15 +41,14 @@ internal static class QuotaCommands
         {
             if (parsed.GetValue(space) is null && parsed.GetValue(files) is null)
             {
-                throw new CommandException("say how much: --space SIZE, --files N, or both") { ExitCode = 2 };
+                throw UsageError.Of("say how much: --space SIZE, --files N, or both");
             }
             if (parsed.GetValue(files) == 0)
             {
-                throw new CommandException("--files must be at least 1; see bfs quota clear") { ExitCode = 2 };
+                throw UsageError.Of("--files must be at least 1; see bfs quota clear");
             }
             ulong bytes = parsed.GetValue(space) is not { } text ? FileLimits.SameQuota
-                : (ulong)(ByteSize.Parse(text) ?? throw new CommandException(ByteSize.Refusal("--space", text))
-                { ExitCode = 2 });
+                : (ulong)(ByteSize.Parse(text) ?? throw UsageError.Of(ByteSize.Refusal("--space", text)));
             uint? uid = UserOf(parsed.GetValue(user));
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
             quotas.Set(uid, bytes, parsed.GetValue(files) ?? FileLimits.SameQuota);
@@ -175,11 +174,16 @@ internal static class QuotaCommands
             return null;
         }
         Native.User* known = Native.UserNamed(user);
-        uint uid = known is not null ? known->Number
-            : uint.TryParse(user, NumberStyles.None, CultureInfo.InvariantCulture, out uint number) ? number
-            : throw new CommandException($"there is no user {user} on this machine") { ExitCode = 2 };
-        return uid != 0 ? uid : throw new CommandException("root has no limits but those of directories")
-        { ExitCode = 2 };
+        uint uid;
+        if (known is not null)
+        {
+            uid = known->Number;
+        }
+        else if (!uint.TryParse(user, NumberStyles.None, CultureInfo.InvariantCulture, out uid))
+        {
+            throw UsageError.Of($"there is no user {user} on this machine");
+        }
+        return uid != 0 ? uid : throw UsageError.Of("root has no limits but those of directories");
     }
 
     private static unsafe string NameOf(uint uid)

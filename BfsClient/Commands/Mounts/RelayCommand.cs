@@ -36,7 +36,7 @@ internal static class RelayCommand
             return MountOptions.TryParse(words, out MountOptions mount, out string error)
                 ? Run(new RelayPlan(new ClusterDirectory(parsed.GetValue(cluster)!), id, parsed.GetValue(mountPoint)!,
                     mount, words))
-                : throw new CommandException(error) { ExitCode = 2 };
+                : throw UsageError.Of(error);
         });
         return command;
     }

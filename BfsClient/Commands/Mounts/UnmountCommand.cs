@@ -64,10 +64,11 @@ internal static class UnmountCommand
             throw new CommandException(entry is null ? $"nothing is mounted on {mountPoint}"
                 : $"{mountPoint} has a file system of type {entry.FileSystemType}, not a BFS drive");
         }
-        ClusterDirectory? directory = cluster is not null ? new ClusterDirectory(cluster)
-            : entry.Source != SourcePrefix && entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal)
-            ? new ClusterDirectory(entry.Source[SourcePrefix.Length..])
-            : null;
+        if (entry.Source != SourcePrefix && entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal))
+        {
+            cluster ??= entry.Source[SourcePrefix.Length..];
+        }
+        ClusterDirectory? directory = cluster is null ? null : new ClusterDirectory(cluster);
         ClusterConfig? config = directory is not null && File.Exists(directory.ClusterFile)
             ? ClusterFile.Read(directory.ClusterFile) : null;
         if (config is not null)

@@ -29,5 +29,5 @@ internal static class Cli
     public static ReplicaId Replica(ClusterConfig config, string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int id) && id < config.N
             ? new ReplicaId(id)
-            : throw new CommandException($"there is no replica {text}; they are 0 to {config.N - 1}") { ExitCode = 2 };
+            : throw UsageError.Of($"there is no replica {text}; they are 0 to {config.N - 1}");
 }

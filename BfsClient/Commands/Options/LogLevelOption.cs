@@ -34,7 +34,7 @@ internal sealed class LogLevelOption : Option<string?>
         }
         else if (LogLevels.EnvironmentProblem() is { } problem)
         {
-            throw new CommandException(problem) { ExitCode = 2 };
+            throw UsageError.Of(problem);
         }
     }
 }

@@ -30,23 +30,28 @@ internal sealed class PlanOptions
     }
 
     public long SizeBytes(ParseResult parsed) => ByteSize.Parse(parsed.GetValue(_size)!)
-        ?? throw new CommandException(ByteSize.Refusal("--size", parsed.GetValue(_size)!)) { ExitCode = 2 };
+        ?? throw UsageError.Of(ByteSize.Refusal("--size", parsed.GetValue(_size)!));
 
     public bool NamesFaults(ParseResult parsed) => parsed.GetResult(_tolerate) is { Implicit: false };
 
     public FaultModel Faults(ParseResult parsed) => FaultModels.Parse(parsed.GetValue(_tolerate)!)
-        ?? throw new CommandException($"--tolerate takes \"{FaultModels.Crashes}\" (2f+1 replicas that you trust) or "
-            + $"\"{FaultModels.Byzantine}\" (3f+1, f of which may lie), not '{parsed.GetValue(_tolerate)}'")
-        { ExitCode = 2 };
+        ?? throw UsageError.Of($"--tolerate takes \"{FaultModels.Crashes}\" (2f+1 replicas that you trust) or "
+            + $"\"{FaultModels.Byzantine}\" (3f+1, f of which may lie), not '{parsed.GetValue(_tolerate)}'");
 
     /// <summary>The end of a refusal: how to get a cluster of that size, if the other fault model has one.</summary>
-    public static string Alternative(ClusterPlan plan) =>
-        plan.Mode != ClusterMode.Bft || Fits(plan.Tolerates, plan.Replicas) ? ""
-        : Fits(FaultModel.Crashes, plan.Replicas)
-            ? $". If you trust all {plan.Replicas} machines never to lie, add --tolerate {FaultModels.Crashes}"
-        : Fits(FaultModel.Byzantine, plan.Replicas)
-            ? $". Use {plan.Replicas - 1} or {plan.Replicas + 1}, or leave out --tolerate to tolerate lies too"
-        : "";
+    public static string Alternative(ClusterPlan plan)
+    {
+        if (plan.Mode != ClusterMode.Bft || Fits(plan.Tolerates, plan.Replicas))
+        {
+            return "";
+        }
+        if (Fits(FaultModel.Crashes, plan.Replicas))
+        {
+            return $". If you trust all {plan.Replicas} machines never to lie, add --tolerate {FaultModels.Crashes}";
+        }
+        return Fits(FaultModel.Byzantine, plan.Replicas)
+            ? $". Use {plan.Replicas - 1} or {plan.Replicas + 1}, or leave out --tolerate to tolerate lies too" : "";
+    }
 
     private static bool Fits(FaultModel model, int replicas) => ClusterFounder.Describe(
         new ClusterPlan { Tolerates = model, Replicas = replicas }, static _ => [], static _ => [])

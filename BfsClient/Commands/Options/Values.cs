@@ -62,12 +62,13 @@ internal static class Values
     {
         foreach (Token token in result.Tokens)
         {
-            string? problem =
-                !BigInteger.TryParse(token.Value, NumberStyles.Integer, CultureInfo.InvariantCulture, out BigInteger n)
-                ? "is no whole number" : n < range.Min ? "must not be negative" : n > range.Max ? "is too large" : null;
-            if (problem is not null)
+            if (!BigInteger.TryParse(token.Value, NumberStyles.Integer, CultureInfo.InvariantCulture, out BigInteger n))
             {
-                result.AddError($"{name} '{token.Value}' {problem}");
+                result.AddError($"{name} '{token.Value}' is no whole number");
+            }
+            else if (n < range.Min || n > range.Max)
+            {
+                result.AddError($"{name} '{token.Value}' {(n < range.Min ? "must not be negative" : "is too large")}");
             }
         }
     }

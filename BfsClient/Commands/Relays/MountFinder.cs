@@ -85,11 +85,13 @@ internal static class MountFinder
             return only;
         }
         string mounted = string.Join(", ", mountPoints);
-        return Containing(resolve(path ?? "."), mountPoints) ?? throw new CommandException(
-            mountPoints.Count == 0 ? "no drive is mounted on this machine"
-                + (OperatingSystem.IsWindows() ? " from this cluster; name another with --cluster" : "")
-            : path is null ? $"several drives are mounted; name one: {mounted}"
-            : $"{path} is not on a BFS drive; these are mounted: {mounted}");
+        return Containing(resolve(path ?? "."), mountPoints) ?? throw new CommandException((mountPoints, path) switch
+        {
+            ([], _) => "no drive is mounted on this machine"
+                + (OperatingSystem.IsWindows() ? " from this cluster; name another with --cluster" : ""),
+            (_, null) => $"several drives are mounted; name one: {mounted}",
+            _ => $"{path} is not on a BFS drive; these are mounted: {mounted}",
+        });
     }
 
     private static IReadOnlyList<RunningRelay> RelaysOf(ClusterDirectory directory) =>

@@ -18,7 +18,7 @@ internal static class MountPoints
     {
         if (path.Length == 0)
         {
-            throw new CommandException("the mount point is an empty name") { ExitCode = 2 };
+            throw UsageError.Of("the mount point is an empty name");
         }
         if (!OperatingSystem.IsLinux())
         {

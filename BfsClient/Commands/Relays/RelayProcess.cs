@@ -54,9 +54,15 @@ internal static class RelayProcess
                         change.Principal < 0 ? "" : $" of member {change.Principal}");
                 },
             };
-            MountOptions mount = OperatingSystem.IsWindows() ? NameUser(plan.Mount, config.FindClient(client)!)
-                : plan.Mount.Source == new MountOptions().Source ? plan.Mount with { Source = SourceOf(plan.Directory) }
-                : plan.Mount;
+            MountOptions mount = plan.Mount;
+            if (OperatingSystem.IsWindows())
+            {
+                mount = NameUser(mount, config.FindClient(client)!);
+            }
+            else if (mount.Source == new MountOptions().Source)
+            {
+                mount = mount with { Source = SourceOf(plan.Directory) };
+            }
             var options = new RelayOptions(plan.MountPoint, mount)
             {
                 VolumeSerial = SerialOf(config),
@@ -157,9 +163,8 @@ internal static class RelayProcess
         {
             if (config.FindClient(wanted) is null)
             {
-                throw new CommandException($"there is no client {wanted.Value}; they are {Limits.FirstClientId} to "
-                    + $"{Limits.FirstClientId + config.Clients.Count - 1}")
-                { ExitCode = 2 };
+                throw UsageError.Of($"there is no client {wanted.Value}; they are {Limits.FirstClientId} to "
+                    + $"{Limits.FirstClientId + config.Clients.Count - 1}");
             }
             string path = plan.Directory.ClientLock(wanted);
             return (wanted, ProcessLock.TryTake(path)

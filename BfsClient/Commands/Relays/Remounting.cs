@@ -53,7 +53,7 @@ internal static class Remounting
         {
             if (!MountOptions.TryParse(word, options, out MountOptions changed, out string error))
             {
-                throw new CommandException(error) { ExitCode = 2 };
+                throw UsageError.Of(error);
             }
             if (OfRelay(changed) != OfRelay(options))
             {

@@ -55,9 +55,8 @@ internal static class ListenCommand
 
     private static IPEndPoint Check(ClusterDirectory directory, ClusterConfig config, ReplicaInfo replica, string text)
     {
-        IPEndPoint listen = ListenFile.ParseAddress(text, replica.Port) ?? throw new CommandException(
-            $"\"{text}\" is no address to listen on; use for example 0.0.0.0, 192.168.1.20 or 192.168.1.20:7100")
-        { ExitCode = 2 };
+        IPEndPoint listen = ListenFile.ParseAddress(text, replica.Port) ?? throw UsageError.Of(
+            $"\"{text}\" is no address to listen on; use for example 0.0.0.0, 192.168.1.20 or 192.168.1.20:7100");
         if (!ReplicaAddresses.CanBind(listen.Address))
         {
             throw new CommandException($"{listen.Address} is no address of this machine; see: ip address");

@@ -34,7 +34,7 @@ internal static class MoveCommand
             ReplicaId replica = Cli.Replica(ClusterFile.Read(directory.ClusterFile), parsed.GetValue(id)!);
             if (parsed.GetValue(host) is null && parsed.GetValue(port) is null)
             {
-                throw new CommandException("say where to: --host NAME, --port N, or both") { ExitCode = 2 };
+                throw UsageError.Of("say where to: --host NAME, --port N, or both");
             }
             Move(directory, replica, parsed.GetValue(host)?.Trim(), parsed.GetValue(port), guard.In(parsed));
             return 0;

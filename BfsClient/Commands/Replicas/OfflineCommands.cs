@@ -97,31 +97,32 @@ internal sealed class OfflineCommands
         {
             return Enumerable.Range(0, Limits.MaxReplicas).Select(id => cluster.Replica(new ReplicaId(id)))
                 .FirstOrDefault(path => File.Exists(Path.Combine(path, "state.image")))
-                ?? throw Misuse($"no replica has a state in {cluster.Path}; name a replica's directory");
+                ?? throw UsageError.Of($"no replica has a state in {cluster.Path}; name a replica's directory");
         }
         string directory = int.TryParse(named.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
             ? cluster.Replica(new ReplicaId(number)) : Path.TrimEndingDirectorySeparator(Path.GetFullPath(named));
         return Directory.Exists(directory) ? directory
-            : throw Misuse($"there is no directory {directory}; name a replica's directory, or its number");
+            : throw UsageError.Of($"there is no directory {directory}; name a replica's directory, or its number");
     }
 
     /// <returns>Empty for the live files.</returns>
     private static string CheckSnapshot(string? name) =>
         name is null || SnapshotWire.IsValidName(Encoding.UTF8.GetBytes(name)) ? name ?? ""
-            : throw Misuse("--snapshot needs a snapshot's name, without a path; \"bfs fsck DIR\" lists them");
+            : throw UsageError.Of("--snapshot needs a snapshot's name, without a path; \"bfs fsck DIR\" lists them");
 
     private static string CheckOutput(string output, string directory)
     {
         if (output is "-" or "/dev/stdout")
         {
             return Console.IsOutputRedirected ? "-"
-                : throw Misuse("an archive is not written to a terminal; redirect it, or name a file with --output");
+                : throw UsageError.Of(
+                    "an archive is not written to a terminal; redirect it, or name a file with --output");
         }
         string path = output.Length > 0 ? Path.GetFullPath(HomePath.Expand(output))
-            : throw Misuse("--output needs a file, not an empty name");
+            : throw UsageError.Of("--output needs a file, not an empty name");
         if (Path.Exists(path))
         {
-            throw Misuse($"{path} exists, and is not overwritten; name a new file");
+            throw UsageError.Of($"{path} exists, and is not overwritten; name a new file");
         }
         RequireOutside(Path.GetDirectoryName(path)!, directory);
         RequireCreatable(path);
@@ -137,7 +138,7 @@ internal sealed class OfflineCommands
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw Misuse($"cannot create the archive: {e.Message.TrimEnd('.')}; choose another place");
+            throw UsageError.Of($"cannot create the archive: {e.Message.TrimEnd('.')}; choose another place");
         }
     }
 
@@ -147,11 +148,12 @@ internal sealed class OfflineCommands
         static string Resolve(string path) => Programs.Output("realpath", "--", path) + "/";
         if (!Directory.Exists(target))
         {
-            throw Misuse($"there is no directory {target}");
+            throw UsageError.Of($"there is no directory {target}");
         }
         if (Resolve(target).StartsWith(Resolve(replica), StringComparison.Ordinal))
         {
-            throw Misuse($"{target} is in the replica's directory, which is never written; choose another place");
+            throw UsageError.Of(
+                $"{target} is in the replica's directory, which is never written; choose another place");
         }
     }
 
@@ -159,7 +161,7 @@ internal sealed class OfflineCommands
     {
         if (parsed.GetValue(_through) < 0)
         {
-            throw Misuse("--through must not be negative");
+            throw UsageError.Of("--through must not be negative");
         }
         string? scratch = parsed.GetValue(_scratch);
         if (scratch is not null)
@@ -182,6 +184,4 @@ internal sealed class OfflineCommands
             + (output.Length > 0 ? ", and the archive is incomplete" : "")
             + "; if its disk is failing, copy the directory to another one first");
     }
-
-    private static CommandException Misuse(string message) => new(message) { ExitCode = 2 };
 }

@@ -67,9 +67,8 @@ internal static class RestoreCommand
     private static ArchivedState Choose(IReadOnlyList<ArchivedState> states, string name) =>
         states.FirstOrDefault(state => state.Name == name) switch
         {
-            null => throw new CommandException(
-                $"there is no state {name}; there are: {string.Join(", ", states.Select(state => state.Name))}")
-            { ExitCode = 2 },
+            null => throw UsageError.Of(
+                $"there is no state {name}; there are: {string.Join(", ", states.Select(state => state.Name))}"),
             { Problem: { } problem } => throw new CommandException($"{name} cannot be restored: {problem}"),
             var state => state,
         };

@@ -67,7 +67,7 @@ internal static class ServiceCommands
             string words = parsed.GetValue(options)!;
             if (!MountOptions.TryParse(words, out MountOptions mount, out string error))
             {
-                throw new CommandException(error) { ExitCode = 2 };
+                throw UsageError.Of(error);
             }
             if (mountPoints.Length > 0 && mount.AllowOther && owner != "root" && !FuseHelper.AllowsOthers())
             {

@@ -32,13 +32,13 @@ internal static partial class SettingsInput
     /// <exception cref="CommandException">The field does not change online, or the text is no value of it.</exception>
     public static Setting Parse(string name, string? text)
     {
-        TunableSetting setting = TunableSettings.Find(name) ?? throw Misuse(
+        TunableSetting setting = TunableSettings.Find(name) ?? throw UsageError.Of(
             ClusterFields.KindOf(name) == FieldKind.Fixed ? $"{name} is fixed: {ClusterFields.WhyFixed(name)}"
             : $"{name} does not change online, because replicas and mounts rely on each other's value: unmount, stop "
                 + "all replicas, edit cluster.json on every machine, and start them again");
-        return ValueOf(setting, text ?? throw Misuse($"{name} needs a value: {setting.Range}")) is { } value
+        return ValueOf(setting, text ?? throw UsageError.Of($"{name} needs a value: {setting.Range}")) is { } value
             && setting.Allows(value) ? new Setting(name, value.ToString(CultureInfo.InvariantCulture))
-            : throw Misuse($"\"{text}\" is no value for {name}; it takes {setting.Range}"
+            : throw UsageError.Of($"\"{text}\" is no value for {name}; it takes {setting.Range}"
                 + (UnitMillis(name) > 0 ? $", or such a time with a unit, as in {Duration.Examples}" : ""));
     }
 
@@ -47,7 +47,7 @@ internal static partial class SettingsInput
         string[] names = [.. ClusterFields.Summary(config).Keys];
         string letters = word.Replace("-", "", StringComparison.Ordinal).Replace("_", "", StringComparison.Ordinal);
         return Array.Find(names, name => name.Equals(letters, StringComparison.OrdinalIgnoreCase))
-            ?? throw Misuse($"there is no setting \"{word}\"; these change online: "
+            ?? throw UsageError.Of($"there is no setting \"{word}\"; these change online: "
                 + string.Join(", ", TunableSettings.All.Select(setting => setting.Name)));
     }
 
@@ -71,10 +71,14 @@ internal static partial class SettingsInput
     }
 
     /// <summary>Zero for a setting that is no time.</summary>
-    private static int UnitMillis(string name) => name.EndsWith("Seconds", StringComparison.Ordinal) ? 1_000
-        : name.EndsWith("Millis", StringComparison.Ordinal) ? 1 : 0;
-
-    private static CommandException Misuse(string message) => new(message) { ExitCode = 2 };
+    private static int UnitMillis(string name)
+    {
+        if (name.EndsWith("Seconds", StringComparison.Ordinal))
+        {
+            return 1_000;
+        }
+        return name.EndsWith("Millis", StringComparison.Ordinal) ? 1 : 0;
+    }
 
     [GeneratedRegex("""[^\s=:"']+""")]
     private static partial Regex Token();

@@ -64,9 +64,12 @@ internal sealed class SettingsTable(ClusterConfig config, IReadOnlyList<Settings
         ["settings"] = new JsonArray([.. Rows.Select(row => new JsonObject
         {
             ["name"] = row.Name,
-            ["value"] = long.TryParse(row.Value, out long number) ? number
-                : bool.TryParse(row.Value, out bool flag) ? flag
-                : row.Value == ClusterFields.Absent ? null : (JsonNode)row.Value,
+            ["value"] = row.Value switch
+            {
+                var text when long.TryParse(text, out long number) => number,
+                var text when bool.TryParse(text, out bool flag) => flag,
+                var text => text == ClusterFields.Absent ? null : (JsonNode)text,
+            },
             ["agreed"] = row.IsAgreed,
             ["changes"] = row.Changes,
         })]),

@@ -47,8 +47,7 @@ internal sealed class DriveOptions
         }
         (ClusterDirectory directory, RunningRelay relay) = MountFinder.Find(mount, cluster);
         return !isNamed || directory.Path == cluster.Path ? new DriveConnection(directory, relay.Client)
-            : throw new CommandException($"{mount} is of the cluster in {directory.Path}; leave out --cluster")
-            { ExitCode = 2 };
+            : throw UsageError.Of($"{mount} is of the cluster in {directory.Path}; leave out --cluster");
     }
 
     private static string? ImpliedMount(ClusterDirectory usual, string? path)
@@ -57,11 +56,13 @@ internal sealed class DriveOptions
         {
             return null;
         }
-        return (path is null ? null : MountFinder.Containing(Resolve(path), mounted))
-            ?? MountFinder.Containing(Resolve("."), mounted)
-            ?? (File.Exists(usual.ClusterFile) ? null
-                : Mounts.DistinctBy(mount => mount.Source).Count() == 1 ? mounted[0]
-                : throw new CommandException(
-                    $"several drives are mounted; name one with --mount: {string.Join(", ", mounted)}"));
+        string? found = path is null ? null : MountFinder.Containing(Resolve(path), mounted);
+        found ??= MountFinder.Containing(Resolve("."), mounted);
+        if (found is not null || File.Exists(usual.ClusterFile))
+        {
+            return found;
+        }
+        return Mounts.DistinctBy(mount => mount.Source).Count() == 1 ? mounted[0] : throw new CommandException(
+            $"several drives are mounted; name one with --mount: {string.Join(", ", mounted)}");
     }
 }

@@ -95,8 +95,11 @@ internal sealed class FileComparer(BatchedReads reads)
             writer.U64(offset);
             writer.U8((byte)SeekTarget.Data);
         }));
-        return reply.Status == Errno.ENXIO ? file.SizeBytes
-            : reply.Status == Errno.Ok ? reply.Reader.U64() : throw new UnreadableException(file.Handle, reply.Status);
+        if (reply.Status == Errno.ENXIO)
+        {
+            return file.SizeBytes;
+        }
+        return reply.Status == Errno.Ok ? reply.Reader.U64() : throw new UnreadableException(file.Handle, reply.Status);
     }
 
     private async Task<bool> AreEqualAsync(FileAttributes a, FileAttributes b, Func<FileHandle, DriveCall> call) =>

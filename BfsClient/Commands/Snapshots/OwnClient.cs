@@ -75,9 +75,12 @@ internal sealed class OwnClient : IDisposable
         {
             _loop.RunOnce();
         }
-        return _cluster.Failure is { } failure ? throw new CommandException(failure)
-            : replies is { IsCompleted: true } ? replies.GetAwaiter().GetResult()
-            : throw new TimeoutException("the replicas do not answer");
+        if (_cluster.Failure is { } failure)
+        {
+            throw new CommandException(failure);
+        }
+        return replies is { IsCompleted: true }
+            ? replies.GetAwaiter().GetResult() : throw new TimeoutException("the replicas do not answer");
     }
 
     public void Dispose()

@@ -25,39 +25,40 @@ internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyLi
     {
         if (typed.Length == 0)
         {
-            throw Misuse("PATH is empty; leave it out to restore the whole drive");
+            throw UsageError.Of("PATH is empty; leave it out to restore the whole drive");
         }
         string resolved = resolve(typed);
         string? mountPoint = MountFinder.Containing(resolved, mountPoints.Concat(allMountPoints));
         if (mountPoint is not null && !mountPoints.Contains(mountPoint))
         {
-            throw Misuse($"{typed} is on {mountPoint}, which is not where this cluster's drive was mounted; name its "
-                + "cluster with --cluster, or give the path from the drive's root, beginning with a slash");
+            throw UsageError.Of($"{typed} is on {mountPoint}, which is not where this cluster's drive was mounted; "
+                + "name its cluster with --cluster, or give the path from the drive's root, beginning with a slash");
         }
         if (mountPoint is not null && OfOtherSnapshots.Contains(mountPoint))
         {
-            throw Misuse($"{typed} is on the mount of another snapshot, and a restore changes the live drive; give the "
-                + "path there");
+            throw UsageError.Of($"{typed} is on the mount of another snapshot, and a restore changes the live drive; "
+                + "give the path there");
         }
         string[] names = [.. (mountPoint is null ? typed : resolved[Math.Min(mountPoint.Length, resolved.Length)..])
             .Split(s_separators, StringSplitOptions.RemoveEmptyEntries).Where(name => name != ".")];
         if (mountPoint is null && (names.Contains("..") || (names.Length == 0 && typed[0] == '.')))
         {
-            throw Misuse($"{typed} is not on the drive; give the path from the drive's root, as in /projects/thesis");
+            throw UsageError.Of(
+                $"{typed} is not on the drive; give the path from the drive's root, as in /projects/thesis");
         }
         if (typed.Split(s_separators).SkipWhile(name => name is "" or "." or "..").Contains(".."))
         {
-            throw Misuse($"{typed} has \"..\" after a name, which may be a symbolic link; give the path without it");
+            throw UsageError.Of(
+                $"{typed} has \"..\" after a name, which may be a symbolic link; give the path without it");
         }
         if (snapshot is not null && names is [".snapshots", ..])
         {
             names = names is [_, var name, .. var rest] && name == snapshot ? rest
-                : throw Misuse($"{typed} is not in the snapshot \"{snapshot}\"; name the same snapshot in both");
+                : throw UsageError.Of($"{typed} is not in the snapshot \"{snapshot}\"; name the same snapshot in both");
         }
         string path = string.Join('/', names);
         return RawPath.Encode(path).Length <= SnapshotWire.MaxPathBytes ? path
-            : throw Misuse($"PATH has more than {SnapshotWire.MaxPathBytes} bytes; restore a directory above it");
+            : throw UsageError.Of(
+                $"PATH has more than {SnapshotWire.MaxPathBytes} bytes; restore a directory above it");
     }
-
-    private static CommandException Misuse(string message) => new(message) { ExitCode = 2 };
 }

@@ -25,9 +25,8 @@ internal static partial class ScheduleRules
         decimal? seconds = Ambiguous().IsMatch(text) ? null : Duration.SecondsIn(text);
         return seconds is >= 0 and <= SnapshotSchedule.MaxKeepNanos / NanosPerSecond
             ? (long)Math.Ceiling(seconds.Value) * NanosPerSecond
-            : throw new CommandException($"--keep-at-least '{text}' is no duration of at most ten years; write for "
-                + "example 30m, 12h, 7d, 4w or 0")
-            { ExitCode = 2 };
+            : throw UsageError.Of($"--keep-at-least '{text}' is no duration of at most ten years; write for "
+                + "example 30m, 12h, 7d, 4w or 0");
     }
 
     /// <summary>A sentence each; the change needs --force if there is one.</summary>

@@ -49,14 +49,15 @@ internal static class SnapshotCommands
     private static void CheckName(string name)
     {
         byte[] bytes = Encoding.UTF8.GetBytes(name);
-        string? problem = bytes.AsSpan().StartsWith(SnapshotWire.ScheduledPrefix)
-            ? "names that begin with \"auto-\" are the schedule's"
-            : SnapshotWire.IsValidName(bytes) ? null
-            : $"a name has 1 to {SnapshotWire.MaxNameBytes} bytes, none of / \\ : * ? \" < > | and the comma, no - or "
-                + "blank at its start, and no dot or blank at its end";
-        if (problem is not null)
+        string refusal = $"\"{name}\" is no name for a snapshot";
+        if (bytes.AsSpan().StartsWith(SnapshotWire.ScheduledPrefix))
         {
-            throw new CommandException($"\"{name}\" is no name for a snapshot: {problem}") { ExitCode = 2 };
+            throw UsageError.Of($"{refusal}: names that begin with \"auto-\" are the schedule's");
+        }
+        if (!SnapshotWire.IsValidName(bytes))
+        {
+            throw UsageError.Of($"{refusal}: a name has 1 to {SnapshotWire.MaxNameBytes} bytes, none of "
+                + "/ \\ : * ? \" < > | and the comma, no - or blank at its start, and no dot or blank at its end");
         }
     }
 

@@ -43,15 +43,14 @@ internal static class SnapshotRestoreCommand
         options.AddTo(command);
         command.SetAction(parsed =>
         {
-            if (parsed.GetValue(cancel) != parsed.GetValue(name) is null)
+            bool hasName = parsed.GetValue(name) is not null;
+            if (parsed.GetValue(cancel) == hasName)
             {
-                throw new CommandException("give either a snapshot's NAME (see \"bfs snapshot list\") or --cancel")
-                { ExitCode = 2 };
+                throw UsageError.Of("give either a snapshot's NAME (see \"bfs snapshot list\") or --cancel");
             }
             if (parsed.GetValue(cancel) && parsed.GetValue(dryRun))
             {
-                throw new CommandException("--cancel has no dry run; \"bfs snapshot list\" shows the running restore")
-                { ExitCode = 2 };
+                throw UsageError.Of("--cancel has no dry run; \"bfs snapshot list\" shows the running restore");
             }
             string? typed = parsed.GetValue(path) is { } word ? HomePath.Expand(RawPath.OfArgument(word)) : null;
             using DriveConnection drive = options.Connect(parsed, typed);
@@ -106,8 +105,20 @@ internal static class SnapshotRestoreCommand
     private static RestoreOptions OptionsFor(SnapshotInfo source, Caution caution)
     {
         bool undoes = Encoding.UTF8.GetBytes(source.Name).AsSpan().StartsWith(SnapshotWire.UndoPrefix);
-        return (caution.DryRun ? RestoreOptions.DryRun : 0) | (caution.Force ? RestoreOptions.Force : 0)
-            | (caution.Force || undoes ? RestoreOptions.MayRemovePath : 0);
+        RestoreOptions options = default;
+        if (caution.DryRun)
+        {
+            options |= RestoreOptions.DryRun;
+        }
+        if (caution.Force)
+        {
+            options |= RestoreOptions.Force;
+        }
+        if (caution.Force || undoes)
+        {
+            options |= RestoreOptions.MayRemovePath;
+        }
+        return options;
     }
 
     private static void Confirm(SnapshotInfo source)

@@ -19,7 +19,8 @@ internal sealed record SnapshotRow(string Name, uint Id, DateTimeOffset Time, st
 {
     public static SnapshotRow Of(SnapshotInfo one) => new(one.Name, one.Id, one.Time,
         one.Periods == SnapshotPeriods.None ? "manual" : "schedule", [.. SnapshotText.Periods(one)],
-        one.IsDeleted ? "deleted" : one.IsPending ? "pending" : "ready", DriveCommandText.Seconds(one.ProtectedNanos),
+        one switch { { IsDeleted: true } => "deleted", { IsPending: true } => "pending", _ => "ready" },
+        DriveCommandText.Seconds(one.ProtectedNanos),
         one.ExclusiveBlocks * SnapshotQueries.BlockBytes, one.IsCounted, one.MissesMount);
 }
 

@@ -53,12 +53,11 @@ internal sealed class SnapshotScheduleCommand
         return command;
     }
 
-    private static CommandException Misuse(string message) => new(message) { ExitCode = 2 };
-
     private static SnapshotSchedule Checked(uint[] counts, long keepNanos) =>
         counts.Sum(count => (long)count) <= SnapshotSchedule.MaxKept
             ? new((ushort)counts[0], (ushort)counts[1], (ushort)counts[2], (ushort)counts[3], keepNanos)
-            : throw Misuse($"a schedule keeps at most {SnapshotSchedule.MaxKept} snapshots, of all periods together");
+            : throw UsageError.Of(
+                $"a schedule keeps at most {SnapshotSchedule.MaxKept} snapshots, of all periods together");
 
     private int Run(ParseResult parsed)
     {
@@ -68,7 +67,7 @@ internal sealed class SnapshotScheduleCommand
         bool onlyShows = keepNanos is null && counts.All(count => count is null);
         if (!onlyShows && parsed.GetValue(_json))
         {
-            throw Misuse("--json only shows the schedule; leave it out to change it");
+            throw UsageError.Of("--json only shows the schedule; leave it out to change it");
         }
         _ = Checked([.. counts.Select(count => count ?? 0)], 0);
 

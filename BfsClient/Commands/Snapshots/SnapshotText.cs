@@ -76,11 +76,11 @@ internal static class SnapshotText
         table.Columns[0].NoWrap();
         foreach (SnapshotInfo one in list.Snapshots)
         {
-            table.AddRow(UserText.Markup(one.Name),
-                one.IsPending ? "being taken" : Time(one.Time) + (one.MissesMount ? " (misses a mount)" : ""),
+            string note = one.MissesMount ? " (misses a mount)" : "", atLeast = one.IsCounted ? "" : "at least ";
+            table.AddRow(UserText.Markup(one.Name), one.IsPending ? "being taken" : Time(one.Time) + note,
                 one.Periods == SnapshotPeriods.None ? "manual" : string.Join(", ", Periods(one)),
                 one.ProtectedNanos > 0 ? Protection(one) : "",
-                one.IsDeleted ? "being freed" : (one.IsCounted ? "" : "at least ") + Space(one.ExclusiveBlocks));
+                one.IsDeleted ? "being freed" : atLeast + Space(one.ExclusiveBlocks));
         }
         return table;
     }

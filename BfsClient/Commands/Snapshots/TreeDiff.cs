@@ -102,8 +102,11 @@ internal sealed class TreeDiff
         }
         foreach (string name in path.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
-            found = found.Status != Errno.Ok ? found : _invoke(
-                [DriveCall.On(FileOp.Lookup, found.Reader.Attributes().Handle, RawPath.Encode(name))])[0];
+            if (found.Status == Errno.Ok)
+            {
+                found = _invoke([DriveCall.On(FileOp.Lookup, found.Reader.Attributes().Handle,
+                    RawPath.Encode(name))])[0];
+            }
         }
         return found.Status == Errno.Ok ? found.Reader.Attributes() : null;
     }

@@ -62,9 +62,15 @@ internal sealed class ClockSkew(ClusterConfig config, IReadOnlyList<ClockReport?
         double[] ahead = [.. reports.Where((_, i) => i != id.Value)
             .Select(other => OffsetSeconds(id) - other?.OffsetSeconds).OfType<double>().OrderDescending()];
         int witnesses = Math.Clamp(ahead.Length, config.WeakQuorum, config.F + 1);
-        return ahead.Length < witnesses ? null
-            : ahead[witnesses - 1] > ToleranceSeconds ? ahead[witnesses - 1]
-            : ahead[^witnesses] < -ToleranceSeconds ? ahead[^witnesses] : null;
+        if (ahead.Length < witnesses)
+        {
+            return null;
+        }
+        if (ahead[witnesses - 1] > ToleranceSeconds)
+        {
+            return ahead[witnesses - 1];
+        }
+        return ahead[^witnesses] < -ToleranceSeconds ? ahead[^witnesses] : null;
     }
 
     public static string Text(double aheadSeconds) =>

@@ -16,11 +16,13 @@ internal static class ReplicaChecks
         int[] all = [.. Enumerable.Range(0, status.Config.N)];
         foreach (int id in all.Where(i => !status.IsInService(i) && !status.IsRecovering(i)))
         {
-            (string cause, string remedy) = status.Answers[id] is { } answer ? Lagging(status, id, answer)
-                : status.Monitors.GetValueOrDefault(id)?.Problem is { } problem
-                    ? ($"replica {id} has ended: {problem}", $"fix that, then: bfs replica start {id}")
-                    : ($"replica {id} does not answer", $"on {status.Config.Replicas[id].Host}, run bfs replica start "
-                        + $"{id}, or bfs doctor if it runs");
+            (string cause, string remedy) = (status.Answers[id], status.Monitors.GetValueOrDefault(id)?.Problem) switch
+            {
+                ({ } answer, _) => Lagging(status, id, answer),
+                (_, { } problem) => ($"replica {id} has ended: {problem}", $"fix that, then: bfs replica start {id}"),
+                _ => ($"replica {id} does not answer",
+                    $"on {status.Config.Replicas[id].Host}, run bfs replica start {id}, or bfs doctor if it runs"),
+            };
             found.Warn(cause, remedy);
         }
         if (BrokenLinks(status, [.. all.Where(status.IsInService)]) is var (links, repair))

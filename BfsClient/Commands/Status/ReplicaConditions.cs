@@ -14,10 +14,15 @@ internal static class ReplicaConditions
         ((status.Progress?.Restored & status.Progress?.Lagging) >> replica & 1) == 1;
 
     /// <summary>It is in a recovery, or being restarted for one.</summary>
-    public static bool IsRecovering(this ClusterStatus status, int replica) =>
-        status.Answers[replica] is { } answer ? OtherReplicas.IsRecovering(answer)
-        : status.Monitors.TryGetValue(replica, out MonitorLine? monitor) ? monitor.RecoveringSince is not null
-        : status.Restarting.Contains(replica);
+    public static bool IsRecovering(this ClusterStatus status, int replica)
+    {
+        if (status.Answers[replica] is { } answer)
+        {
+            return OtherReplicas.IsRecovering(answer);
+        }
+        return status.Monitors.TryGetValue(replica, out MonitorLine? monitor)
+            ? monitor.RecoveringSince is not null : status.Restarting.Contains(replica);
+    }
 
     public static bool IsRecoveringOnTime(this ClusterStatus status, int replica) =>
         status.IsRecovering(replica) && !status.Alarms.Contains(replica);

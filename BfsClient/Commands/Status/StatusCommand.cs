@@ -115,7 +115,10 @@ internal static class StatusCommand
             MonitorAnswer?[] answers =
                 MonitorClient.AskAllAsync(config, StatusSample.Timeout).GetAwaiter().GetResult();
             var status = new ClusterStatus(config, answers, answers);
-            target ??= status.HasQuorum ? status.CommittedByCorrect : null;
+            if (status.HasQuorum)
+            {
+                target ??= status.CommittedByCorrect;
+            }
             if (target is { } committed
                 && Array.TrueForAll(answers, a => a is { } known && ClusterStatus.TakesPart(known)
                 && known.LastCommitted >= committed))

@@ -18,8 +18,5 @@ internal static class InvitationText
 
     /// <exception cref="CommandException">The text has no intact invitation.</exception>
     public static Invitation Parse(string text) => Invitation.Decode(PastedText.Decode(Prefix, "invitation", text))
-        ?? throw new CommandException("this invitation was made by a later version of BFS: upgrade this machine")
-        {
-            ExitCode = 2,
-        };
+        ?? throw UsageError.Of("this invitation was made by a later version of BFS: upgrade this machine");
 }

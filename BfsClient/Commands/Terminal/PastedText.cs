@@ -60,9 +60,8 @@ internal static class PastedText
                 found.Add(framed[LengthBytes..end]);
             }
         }
-        return found is [var only] ? only : throw new CommandException(
-            found.Count == 0 ? problem : $"the text has {found.Count} different {what}s: give only one")
-        { ExitCode = 2 };
+        return found is [var only] ? only : throw UsageError.Of(
+            found.Count == 0 ? problem : $"the text has {found.Count} different {what}s: give only one");
     }
 
     /// <summary>A command's arguments as one text; standard input if there are none, or "-".</summary>

@@ -25,9 +25,8 @@ internal static class PublicKeyText
     {
         if (text.Contains("PRIVATE KEY", StringComparison.Ordinal))
         {
-            throw new CommandException("that is a private key, which must stay on its machine: give the public key, "
-                + $"which starts with {Prefix}")
-            { ExitCode = 2 };
+            throw UsageError.Of("that is a private key, which must stay on its machine: give the public key, "
+                + $"which starts with {Prefix}");
         }
         byte[] point = new byte[PublicKeys.PointBytes];
         if (!Convert.TryFromBase64String(text.Trim().Trim('"', '\'', ','), point, out int length)
@@ -36,7 +35,7 @@ internal static class PublicKeyText
             point = PastedText.Decode(Prefix, "public key", text);
         }
         return IsOnCurve(point) ? point
-            : throw new CommandException("the public key is no P-256 key: copy it again") { ExitCode = 2 };
+            : throw UsageError.Of("the public key is no P-256 key: copy it again");
     }
 
     private static bool IsOnCurve(byte[] point)

@@ -35,8 +35,14 @@ internal static class UserText
         var shown = new StringBuilder(text.Length);
         foreach (char c in text)
         {
-            _ = IsControl(c) && !(keepLines && c == '\n')
-                ? shown.Append(PrintableName.Of(Encoding.UTF8.GetBytes([c]))) : shown.Append(c);
+            if (IsControl(c) && !(keepLines && c == '\n'))
+            {
+                shown.Append(PrintableName.Of(Encoding.UTF8.GetBytes([c])));
+            }
+            else
+            {
+                shown.Append(c);
+            }
         }
         return shown.ToString();
     }

@@ -113,14 +113,16 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
                 continue;
             }
             _underWay.Add(_nextTag, next);
-            BfsAssert.That(_client.TryInvoke(next.Operation.Span, next.Kind, _nextTag++));
+            bool isInvoked = _client.TryInvoke(next.Operation.Span, next.Kind, _nextTag++);
+            BfsAssert.That(isInvoked);
         }
         _transport.Flush();
     }
 
     void IClientHandler.Completed(long tag, ReadOnlySpan<byte> result)
     {
-        BfsAssert.That(_underWay.Remove(tag, out Invocation? invocation));
+        _underWay.Remove(tag, out Invocation? invocation);
+        BfsAssert.That(invocation is not null);
         invocation.Complete(result);
     }
 

@@ -32,8 +32,14 @@ internal static class ClusterFields
 
     private static readonly string[] s_ofAdministrators = ["administrator", "administrators", "signatures"];
 
-    public static FieldKind KindOf(string name) => TunableSettings.Find(name) is not null ? FieldKind.Tunable
-        : s_offline.Contains(name) ? FieldKind.Offline : FieldKind.Fixed;
+    public static FieldKind KindOf(string name)
+    {
+        if (TunableSettings.Find(name) is not null)
+        {
+            return FieldKind.Tunable;
+        }
+        return s_offline.Contains(name) ? FieldKind.Offline : FieldKind.Fixed;
+    }
 
     public static bool IsOfAdministrators(string path) => s_ofAdministrators.Contains(NameOf(path));
 

@@ -48,7 +48,10 @@ public static class ClusterFile
         {
             ClusterConfig config = Parse(ToUtf8(bytes));
             var directory = new ClusterDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
-            config = ListenFile.Read(directory) is { Count: > 0 } addresses ? config.ListeningAt(addresses) : config;
+            if (ListenFile.Read(directory) is { Count: > 0 } addresses)
+            {
+                config = config.ListeningAt(addresses);
+            }
             return MemberFiles.Read(directory.Path, config) is { Count: > 0 } changes ? config.After(changes) : config;
         }
         catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
@@ -208,9 +211,15 @@ public static class ClusterFile
     {
         var replica = new ReplicaInfo(new ReplicaId(fields.Number("id")), fields.Text("host"),
             fields.Number("port", 1, 65_535), ReadPublicKey(fields));
-        return string.IsNullOrWhiteSpace(replica.Host) ? throw fields.Invalid("host", "must name a machine")
-            : replica.Host.Any(char.IsControl) ? throw fields.Invalid("host", "must not contain control characters")
-            : replica;
+        if (string.IsNullOrWhiteSpace(replica.Host))
+        {
+            throw fields.Invalid("host", "must name a machine");
+        }
+        if (replica.Host.Any(char.IsControl))
+        {
+            throw fields.Invalid("host", "must not contain control characters");
+        }
+        return replica;
     }
 
     private static ClientInfo ReadClient(JsonFields fields) =>

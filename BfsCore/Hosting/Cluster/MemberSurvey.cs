@@ -96,7 +96,14 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
                 byte[]?[] answers = await Task.WhenAll(queries.Select(wanted => AskChangeAsync(source.Replica, wanted)))
                     .ConfigureAwait(false);
                 int gained = answers.Count(bytes => _chain.Take(bytes, source.Number, payer: null, nowMicros: 0));
-                fruitless += answers.Contains(null) ? MaxFruitlessRounds : gained == 0 ? 1 : 0;
+                if (answers.Contains(null))
+                {
+                    fruitless += MaxFruitlessRounds;
+                }
+                else if (gained == 0)
+                {
+                    fruitless++;
+                }
             }
             TakeQueries();
         }
@@ -120,7 +127,10 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             (ReadOnlySpan<byte> message, ulong nonce, out Statement? statement) =>
             {
                 statement = ReadStatement(message, (uint)nonce, replica);
-                unsigned = statement is { IsSigned: false } ? statement : unsigned;
+                if (statement is { IsSigned: false })
+                {
+                    unsigned = statement;
+                }
                 return statement is { IsSigned: true };
             }).ConfigureAwait(false) ?? unsigned;
     }

@@ -104,8 +104,16 @@ internal sealed record FoundingInvitation : Invitation
         writer.Write7BitEncodedInt(Plan.SpareClients);
         writer.Write7BitEncodedInt((int)Plan.OwnerUid);
         writer.Write7BitEncodedInt((int)Plan.OwnerGid);
-        writer.Write7BitEncodedInt(
-            (SharedRoot ? SharedRootFlag : 0) | (Plan.Tolerates == FaultModel.Crashes ? CrashOnlyFlag : 0));
+        int flags = 0;
+        if (SharedRoot)
+        {
+            flags |= SharedRootFlag;
+        }
+        if (Plan.Tolerates == FaultModel.Crashes)
+        {
+            flags |= CrashOnlyFlag;
+        }
+        writer.Write7BitEncodedInt(flags);
         writer.Write((byte)Signatures);
         writer.Write(Signatures > 0 ? [] : Recode(Administrator, compressed: true));
     }

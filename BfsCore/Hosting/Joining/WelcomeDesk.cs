@@ -61,8 +61,8 @@ internal sealed class WelcomeDesk
             bool isOpen = change.Kind == ChangeKind.Invitation
                 ? members.FindInvitation(change.InvitationKey.Span) is not null
                 : Membership.IsCurrent(members, change);
-            _guests[tag] = new Guest(change, ends[i],
-                isOpen ? WelcomeState.Open : used.Contains(tag) ? WelcomeState.Used : WelcomeState.Withdrawn);
+            WelcomeState closed = used.Contains(tag) ? WelcomeState.Used : WelcomeState.Withdrawn;
+            _guests[tag] = new Guest(change, ends[i], isOpen ? WelcomeState.Open : closed);
         }
     }
 

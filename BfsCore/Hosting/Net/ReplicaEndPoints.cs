@@ -91,8 +91,9 @@ internal sealed class ReplicaEndPoints
     /// <summary>Where this process listens.</summary>
     public IPEndPoint Local { get; }
 
-    private IPAddress ClientAddress => !OnOneMachine || _family is null ? Wildcard
-        : _family == AddressFamily.InterNetwork ? IPAddress.Loopback : IPAddress.IPv6Loopback;
+    private IPAddress ClientAddress => !OnOneMachine || _family is null ? Wildcard : Loopback;
+
+    private IPAddress Loopback => _family == AddressFamily.InterNetwork ? IPAddress.Loopback : IPAddress.IPv6Loopback;
 
     /// <summary>Of both IP versions if any replica has an IPv6 address; multicast needs an IPv4 socket.</summary>
     private IPAddress Wildcard => _family != AddressFamily.InterNetwork
@@ -167,7 +168,10 @@ internal sealed class ReplicaEndPoints
         {
             Entry entry = _entries[i];
             Refresh(entry);
-            changed |= entry.IsChanged ? 1UL << i : 0;
+            if (entry.IsChanged)
+            {
+                changed |= 1UL << i;
+            }
             entry.IsChanged = false;
             anyUnknown |= entry.EndPoint is null;
         }
@@ -218,11 +222,13 @@ internal sealed class ReplicaEndPoints
         }
         IPEndPoint[] local = Array.FindAll(own, e => ReplicaAddresses.CanBind(e.Address));
         IPEndPoint? other = Array.Find(local, e => e.AddressFamily != _family);
-        return Array.Find(local, e => e.AddressFamily == _family) is { } first ? (first, other)
-            // As on cloud machines: the name is this machine's by its IPv6 address, and IPv4 is translated.
-            : other is not null ? (new IPEndPoint(Wildcard, self.Port), null)
-            : throw CannotListen(self, own[0].Address,
-                $"make {self.Host} resolve to this machine; behind NAT or on a cloud address, run");
+        if (Array.Find(local, e => e.AddressFamily == _family) is { } first)
+        {
+            return (first, other);
+        }
+        // As on cloud machines: the name is this machine's by its IPv6 address, and IPv4 is translated.
+        return other is not null ? (new IPEndPoint(Wildcard, self.Port), null) : throw CannotListen(self,
+            own[0].Address, $"make {self.Host} resolve to this machine; behind NAT or on a cloud address, run");
     }
 
     private static TransportException CannotListen(ReplicaInfo self, IPAddress address, string remedy) =>

@@ -150,7 +150,10 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
             int count = 0;
             for (int i = 0; i < _replicas.Length; i++)
             {
-                count += _multicast?.Reaches(i, Environment.TickCount64) == true ? 1 : 0;
+                if (_multicast?.Reaches(i, Environment.TickCount64) == true)
+                {
+                    count++;
+                }
             }
             return count;
         }
@@ -313,7 +316,10 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         ulong streamed = 0;
         for (int i = 0; i < _toReplica.Length; i++)
         {
-            streamed |= _streams?.TrySend(i, message, ref copy) == true ? 1UL << i : 0;
+            if (_streams?.TrySend(i, message, ref copy) == true)
+            {
+                streamed |= 1UL << i;
+            }
         }
         copy?.Release();
         if (_channels is null && streamed == 0)
@@ -350,8 +356,14 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     }
 
     /// <summary>Null while the principal has no address.</summary>
-    private BundleBuffer? BundleFor(int principal) => _config.PlaceOf(principal) is var place && place < 0 ? null
-        : place < _config.N ? _toReplica[place] : _toClient[place - _config.N];
+    private BundleBuffer? BundleFor(int principal)
+    {
+        if (_config.PlaceOf(principal) is var place && place < 0)
+        {
+            return null;
+        }
+        return place < _config.N ? _toReplica[place] : _toClient[place - _config.N];
+    }
 
     void IStreamHost.SendInDatagrams(int principal, ReadOnlySpan<byte> message) => SendInDatagrams(principal, message);
 
@@ -364,8 +376,15 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
 
     LinkReport IStreamHost.LinkTo(int principal) => _channels?.To(principal)?.Report ?? default;
 
-    SourceAddress IStreamHost.SourceOf(int principal) => principal < _config.N ? _replicaSources[principal]
-        : (_channels?.To(principal)?.Address ?? BundleFor(principal)?.To) is { } address ? Source(address) : default;
+    SourceAddress IStreamHost.SourceOf(int principal)
+    {
+        if (principal < _config.N)
+        {
+            return _replicaSources[principal];
+        }
+        return (_channels?.To(principal)?.Address ?? BundleFor(principal)?.To) is { } address
+            ? Source(address) : default;
+    }
 
     public void Answer(SourceAddress to, ReadOnlySpan<byte> message)
     {
@@ -426,7 +445,11 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     {
         SocketAddress? address = _endPoints[replica]?.Serialize();
         _replicaSources[replica] = address is null ? default : Source(address);
-        _replicas[replica] = address = replica == _self || _faults?.IsCutTo(replica) == true ? null : address;
+        if (replica == _self || _faults?.IsCutTo(replica) == true)
+        {
+            address = null;
+        }
+        _replicas[replica] = address;
         _toReplica[replica] = address is null ? null : new BundleBuffer { To = address };
         _channels?.Reach(replica, address, _replicaSources[replica]);
     }
@@ -474,8 +497,9 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         if (_streams is not null)
         {
             loop.AddClient(this);
-            _streams.Start(loop, handler, _self, _self < 0 ? []
-                : _socket.OtherFamily is { } other ? [LocalEndPoint, other.LocalEndPoint] : [LocalEndPoint]);
+            IPEndPoint[] own = _socket.OtherFamily is { } other
+                ? [LocalEndPoint, other.LocalEndPoint] : [LocalEndPoint];
+            _streams.Start(loop, handler, _self, _self < 0 ? [] : own);
         }
     }
 

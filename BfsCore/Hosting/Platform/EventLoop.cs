@@ -217,11 +217,22 @@ public sealed class EventLoop : IDisposable
         }
     }
 
+    private long MicrosToSpin()
+    {
+        if (!_hadInput)
+        {
+            return 0;
+        }
+        if (ExpectsInput())
+        {
+            return Micros - _busySince < WarmUpMicros ? 0 : SpinMicros;
+        }
+        return MayLinger() ? LingerMicros : 0;
+    }
+
     private int Wait()
     {
-        long spinMicros = !_hadInput ? 0
-            : ExpectsInput() ? (Micros - _busySince < WarmUpMicros ? 0 : SpinMicros)
-            : MayLinger() ? LingerMicros : 0;
+        long spinMicros = MicrosToSpin();
         long now = Micros;
         long deadline = _waitsUntil = DeadlineMicros(now + MaxWaitMicros);
         if (_admitsVisitors)
@@ -234,7 +245,10 @@ public sealed class EventLoop : IDisposable
             long asleep = Micros;
             count = _waits.Wait(Math.Max(0, deadline - asleep));
             long awake = Micros;
-            _busySince = awake - asleep >= RestMicros ? awake : _busySince;
+            if (awake - asleep >= RestMicros)
+            {
+                _busySince = awake;
+            }
         }
         if (_admitsVisitors)
         {

@@ -61,8 +61,14 @@ public sealed class ProcessLock : IDisposable
     /// another machine.
     /// </summary>
     /// <exception cref="IOException">The file is there and cannot be read.</exception>
-    public static int? HolderOf(string path) => !File.Exists(path) ? null
-        : OperatingSystem.IsWindows() ? WriterOf(path) : LockerOf(path);
+    public static int? HolderOf(string path)
+    {
+        if (!File.Exists(path))
+        {
+            return null;
+        }
+        return OperatingSystem.IsWindows() ? WriterOf(path) : LockerOf(path);
+    }
 
     public void Dispose() => _file.Dispose();
 

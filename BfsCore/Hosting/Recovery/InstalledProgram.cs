@@ -93,7 +93,11 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         }
         DurableFile.SyncDirectory(directory.Replica(id));
         DurableFile.Replace(ManifestFile, System.Text.Encoding.UTF8.GetBytes(manifest.ToText()));
-        return !wasThere ? InstallResult.Installed : same ? InstallResult.Repaired : InstallResult.Renewed;
+        if (!wasThere)
+        {
+            return InstallResult.Installed;
+        }
+        return same ? InstallResult.Repaired : InstallResult.Renewed;
     }
 
     /// <summary>

@@ -200,8 +200,15 @@ internal sealed class RecoveryMonitor : IDisposable
                 throw new MonitorException($"more than {_config.F} other replicas are blank, so replica {_id.Value} "
                     + "may have the last copy of the state, which a recovery would compare with theirs");
             }
-            string? obstacle = turn is null ? "another replica of this machine is recovering"
-                : cause.Cause == Watchdog && Insists(answers) ? null : OtherReplicas.FirstObstacle(answers, _id);
+            string? obstacle = null;
+            if (turn is null)
+            {
+                obstacle = "another replica of this machine is recovering";
+            }
+            else if (cause.Cause != Watchdog || !Insists(answers))
+            {
+                obstacle = OtherReplicas.FirstObstacle(answers, _id);
+            }
             if (obstacle is not null && !force)
             {
                 throw new MonitorException(
@@ -248,7 +255,10 @@ internal sealed class RecoveryMonitor : IDisposable
                     Error = e.Message,
                 });
             }
-            _refusal = cause.Cause == Watchdog ? e.Message : _refusal;
+            if (cause.Cause == Watchdog)
+            {
+                _refusal = e.Message;
+            }
             _waitingSince = Stopwatch.GetTimestamp();
             throw;
         }
@@ -484,7 +494,10 @@ internal sealed class RecoveryMonitor : IDisposable
         if (code == ReplicaArguments.Moved)
         {
             // A recovery in progress restarts the replica itself.
-            _ = _run is null ? Task.Run(FollowMoveAsync) : null;
+            if (_run is null)
+            {
+                _ = Task.Run(FollowMoveAsync);
+            }
             return;
         }
         _isOutdated = code == ReplicaArguments.Outdated;

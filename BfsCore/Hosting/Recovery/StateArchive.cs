@@ -74,9 +74,12 @@ internal sealed class StateArchive(ClusterDirectory directory, ReplicaId id)
     private static ArchivedState Describe(string path, ClusterConfig config)
     {
         var files = new StateFiles(path);
-        string? problem = files.Paths.Length == 0 ? $"{path} has neither an image nor a vote log"
-            : files.ImageIsTooLong ? $"state.image in {path} is longer than state.meta says"
-            : files.FirstMismatch(config);
+        string? problem = files switch
+        {
+            { Paths: [] } => $"{path} has neither an image nor a vote log",
+            { ImageIsTooLong: true } => $"state.image in {path} is longer than state.meta says",
+            _ => files.FirstMismatch(config),
+        };
         return new ArchivedState(Path.GetFileName(path), files.Checkpoint,
             files.Paths.DefaultIfEmpty(path).Max(File.GetLastWriteTimeUtc), problem);
     }

@@ -27,7 +27,10 @@ internal sealed class ClientPresence(IReadOnlyList<ClientId> clients, Func<Clien
                 // After a long silence it may be another process, and one that sends no beacons.
                 bool isSame = entry.Beacon is { IsMounted: true } && nowMicros - entry.BeaconMicros <= SilenceMicros;
                 (entry.KeyCounter, entry.HeardMicros) = (counter, nowMicros);
-                entry.Beacon = isSame ? entry.Beacon : null;
+                if (!isSame)
+                {
+                    entry.Beacon = null;
+                }
             }
         }
     }

@@ -67,7 +67,10 @@ internal static class SessionProtocol
         offset = BinaryPrimitives.ReadInt32LittleEndian(message[BodyAt..]);
         id = BinaryPrimitives.ReadUInt64LittleEndian(message[IdAt..]);
         ticket = message.Slice(TicketAt, SessionTicket.SizeBytes);
-        ticket = ticket.ContainsAnyExcept((byte)0) ? ticket : default;
+        if (!ticket.ContainsAnyExcept((byte)0))
+        {
+            ticket = default;
+        }
         return true;
     }
 

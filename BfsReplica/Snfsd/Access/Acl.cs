@@ -154,7 +154,7 @@ internal readonly ref struct Acl(ReadOnlySpan<byte> value)
             int tag = TagAt(value, at);
             if (tag is Owner or Others || tag == group)
             {
-                uint permissions = tag == Owner ? mode >> 6 : tag == Others ? mode : mode >> 3;
+                uint permissions = tag switch { Owner => mode >> 6, Others => mode, _ => mode >> 3 };
                 BinaryPrimitives.WriteUInt16LittleEndian(value[(at + 2)..], (ushort)(permissions & 7));
             }
         }

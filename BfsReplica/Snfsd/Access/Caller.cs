@@ -74,7 +74,9 @@ internal ref struct Caller
     /// The group of new files outside setgid directories. Refusing a primary group that the client may not use would
     /// leave such users unable to create files.
     /// </summary>
-    public readonly uint GroupOfNew => MayUseGroup(Gid) ? Gid : MayUseGroup(Uid) ? Uid : LimitedClient!.AllowedGids[0];
+    public readonly uint GroupOfNew => MayUseGroup(Gid) ? Gid : SubstituteGroup;
+
+    private readonly uint SubstituteGroup => MayUseGroup(Uid) ? Uid : LimitedClient!.AllowedGids[0];
 
     public readonly bool Has(Rule rule) => rule.IsIn(Rules);
 
@@ -189,7 +191,10 @@ internal ref struct Caller
     {
         if (Volume.Super.Delegations.HolderOf(inode.Mark) >= 0)
         {
-            inode.Mark = Volume.Own.IsPrivate(inode) ? inode.Mark : inode.Mark.AsSeen();
+            if (!Volume.Own.IsPrivate(inode))
+            {
+                inode.Mark = inode.Mark.AsSeen();
+            }
         }
         else if (inode.ChangedBy != 0 && inode.ChangedBy != Client + 1 && Volume.Has(Feature.PartialDelegations))
         {

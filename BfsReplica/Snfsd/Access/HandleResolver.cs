@@ -38,9 +38,12 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
             return number != handle.LiveInode() && volume.Has(Feature.Snapshots) ? Errno.EROFS : Errno.ESTALE;
         }
         ref readonly Inode inode = ref volume.GetInode(number);
-        return inode.Mode == 0 || volume.HandleOf(number, inode) != handle ? Errno.ESTALE
-            : _limited.Rights is { } rights && !reachability.Reaches(rights, _limited.Index, number) ? Errno.EACCES
-            : Errno.Ok;
+        if (inode.Mode == 0 || volume.HandleOf(number, inode) != handle)
+        {
+            return Errno.ESTALE;
+        }
+        return _limited.Rights is { } rights && !reachability.Reaches(rights, _limited.Index, number)
+            ? Errno.EACCES : Errno.Ok;
     }
 
     /// <summary>Whether it is certain that no user of the client may search a directory, or one above it.</summary>
@@ -63,6 +66,10 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
             return status;
         }
         ref readonly Inode inode = ref volume.GetInode(number);
-        return !inode.IsDirectory ? Errno.ENOTDIR : caller.May(inode, wanted) ? Errno.Ok : Errno.EACCES;
+        if (!inode.IsDirectory)
+        {
+            return Errno.ENOTDIR;
+        }
+        return caller.May(inode, wanted) ? Errno.Ok : Errno.EACCES;
     }
 }

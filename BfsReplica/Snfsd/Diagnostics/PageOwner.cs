@@ -61,11 +61,13 @@ public readonly record struct PageInode(uint Number, string? Path, bool IsDirect
     bool IsUnreadable)
 {
     /// <summary>For people, like <c>inode 17 (/src/main.c)</c>.</summary>
-    public override string ToString() =>
-        (IsUnreadable ? "unreadable " : "")
-        + (IsOpenUnlinked ? IsDirectory ? "open-unlinked directory " : "open-unlinked file " : "")
-        + "inode " + Number.ToString(CultureInfo.InvariantCulture)
-        + (Path != null ? $" ({Path})" : IsOpenUnlinked ? " (no name)" : " (unreadable path)");
+    public override string ToString()
+    {
+        string unlinked = IsDirectory ? "open-unlinked directory " : "open-unlinked file ";
+        string path = Path ?? (IsOpenUnlinked ? "no name" : "unreadable path");
+        return (IsUnreadable ? "unreadable " : "") + (IsOpenUnlinked ? unlinked : "")
+            + $"inode {Number.ToString(CultureInfo.InvariantCulture)} ({path})";
+    }
 }
 
 /// <summary>What a page belongs to.</summary>

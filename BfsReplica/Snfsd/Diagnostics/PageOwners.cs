@@ -86,17 +86,24 @@ public static class PageOwners
             return owners;
         }
 
-        private PageKind KindOf(long page) =>
-            page < 0 || page > _layout.PageOfBlock(_layout.BlockCount) ? PageKind.Outside
-            : page == 0 ? PageKind.Superblock
-            : page < _layout.InodeBitmapPage ? PageKind.OrphanLists
-            : _layout.PartAt(page).Part switch
+        private PageKind KindOf(long page)
+        {
+            if (page < 0 || page > _layout.PageOfBlock(_layout.BlockCount))
+            {
+                return PageKind.Outside;
+            }
+            if (page == 0)
+            {
+                return PageKind.Superblock;
+            }
+            return page < _layout.InodeBitmapPage ? PageKind.OrphanLists : _layout.PartAt(page).Part switch
             {
                 Part.InodeBitmap => PageKind.InodeBitmap,
                 Part.BlockBitmap => PageKind.BlockBitmap,
                 Part.InodeTable => PageKind.InodeTable,
                 _ => PageKind.FreeBlock,
             };
+        }
 
         private long BlockOn(long page) => _layout.PartAt(page).Index + 1;
 
@@ -310,8 +317,12 @@ public static class PageOwners
                     IsUnreadable = !IsValid(claim, block),
                 };
             }
-            return claim.IsFound ? new PageOwner(page, claim.Kind)
-                : _volume.Zones.IsUsed(block) ? new PageOwner(page, PageKind.LostBlock) { IsUnreadable = true }
+            if (claim.IsFound)
+            {
+                return new PageOwner(page, claim.Kind);
+            }
+            return _volume.Zones.IsUsed(block)
+                ? new PageOwner(page, PageKind.LostBlock) { IsUnreadable = true }
                 : new PageOwner(page, PageKind.FreeBlock);
         }
 

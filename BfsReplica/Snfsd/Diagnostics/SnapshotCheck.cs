@@ -36,7 +36,10 @@ internal sealed class SnapshotCheck(Volume volume, BlockCheck blocks, Inconsiste
         for (int place = 0; place < catalog.Count; place++)
         {
             held += CheckDead(place);
-            readable += catalog[place].IsReadable ? 1u : 0;
+            if (catalog[place].IsReadable)
+            {
+                readable++;
+            }
             if (catalog[place].IsReadable && catalog.EndOf(catalog.Before(place)) > catalog[place].Epoch)
             {
                 problems.Add($"snapshot {place} is out of order");
@@ -65,7 +68,10 @@ internal sealed class SnapshotCheck(Volume volume, BlockCheck blocks, Inconsiste
         for (long page = snapshot.FirstDead; page != 0 && blocks.Reference(what, BlockOn(page), Reach.Wide); count++)
         {
             ref readonly PageVersion version = ref volume.Versions[page];
-            exclusive += version.ContentBirth >= olderEnd ? 1 : 0;
+            if (version.ContentBirth >= olderEnd)
+            {
+                exclusive++;
+            }
             if (volume.Versions.Locate(version.Origin != 0 ? version.Origin : page, snapshot.Epoch) != page
                 && (snapshot.IsReadable || version.ContentBirth > snapshot.Epoch))
             {

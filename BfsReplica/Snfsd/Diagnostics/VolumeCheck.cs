@@ -57,7 +57,10 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
     private void CheckContent(string what, uint number, uint deferred)
     {
         ref readonly Inode inode = ref volume.GetInode(number);
-        _ = inode.HasXattrs && blocks.Reference(what, inode.XattrBlock);
+        if (inode.HasXattrs)
+        {
+            _ = blocks.Reference(what, inode.XattrBlock);
+        }
         (long before, long found) = (blocks.Count, problems.Count);
         if (inode.IsDirectory)
         {
@@ -198,7 +201,10 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         for (ulong at = _quotas.Next(0); at != ulong.MaxValue; at = _quotas.Next(at + 1))
         {
             Quota quota = _quotas.Get(at);
-            quotas += quota.IsLimited ? 1u : 0;
+            if (quota.IsLimited)
+            {
+                quotas++;
+            }
             uint[] files = [.. at < FileLimits.FirstTree
                 ? byUser[at].Where(number => _quotas.HasCounted(quota, number)) : byTree[at]];
             problems.Compare($"files of quota {at}", quota.Inodes, files.Length);

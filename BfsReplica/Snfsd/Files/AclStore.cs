@@ -24,9 +24,12 @@ internal sealed class AclStore(Volume volume, XattrStore xattrs, SpaceCheck spac
             return Errno.EINVAL;
         }
         bool isStored = IsStored(value, isDefault);
-        Errno status = isDefault && isStored && !volume.GetInode(number).IsDirectory ? Errno.EACCES
-            : value.Length > MaxAclBytes ? Errno.ENOSPC
-            : xattrs.CheckRoom(number, name, value, isStored, caller);
+        if (isDefault && isStored && !volume.GetInode(number).IsDirectory)
+        {
+            return Errno.EACCES;
+        }
+        Errno status =
+            value.Length > MaxAclBytes ? Errno.ENOSPC : xattrs.CheckRoom(number, name, value, isStored, caller);
         if (status == Errno.Ok)
         {
             Store(number, name, value, caller);

@@ -85,7 +85,10 @@ internal sealed class BlockReclaimer(Volume volume)
         // An ID from before the counter restarted would be issued a second time.
         if (inode.TruncationId == 0 || (isUnique && inode.TruncationId >= super.NextGeneration))
         {
-            super.NextGeneration += isUnique && super.NextGeneration == 0 ? 1u : 0;
+            if (isUnique && super.NextGeneration == 0)
+            {
+                super.NextGeneration++;
+            }
             inode.TruncationId = super.NextGeneration++;
         }
         (entry.Owner, entry.TruncationId, entry.Flags) = (number, inode.TruncationId, inode.Flags & InodeFlags.Wide);

@@ -86,7 +86,10 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         long holes = inode.IsInline ? last - first + 1 : 0;
         for (long i = first; i <= last && !inode.IsInline; i++)
         {
-            holes += MapOf(inode).Find(inode, i) == 0 ? 1 : 0;
+            if (MapOf(inode).Find(inode, i) == 0)
+            {
+                holes++;
+            }
         }
         // The range may cross into a new indirect block, and inline content moves to a block.
         return holes == 0 ? 0 : holes + (2 * BlockMap.MaxIndirect) + 1;
@@ -272,7 +275,10 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         Span<byte> saved = stackalloc byte[Inode.InlineBytes];
         content.CopyTo(saved);
         content.Clear();
-        inode.Flags |= MapOf(inode).Reach == Reach.Wide ? InodeFlags.Wide : 0;
+        if (MapOf(inode).Reach == Reach.Wide)
+        {
+            inode.Flags |= InodeFlags.Wide;
+        }
         inode.Flags &= ~InodeFlags.Inline;
         if (inode.Size > 0)
         {

@@ -31,7 +31,10 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
             directory.Gid, caller.InGroup(directory.Gid));
         inode.Mode = caller.ModeWithinRights(inode);
         // After the mode: setgid was not requested for a group that replaces one which the client may not use.
-        inode.Gid = (directory.Mode & ModeBits.SetGid) != 0 ? inode.Gid : caller.GroupOfNew;
+        if ((directory.Mode & ModeBits.SetGid) == 0)
+        {
+            inode.Gid = caller.GroupOfNew;
+        }
         inode.Nlink = 1;
         inode.Uid = caller.Uid;
         inode.Flags = InodeFlags.Inline;
@@ -42,7 +45,10 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
     {
         ref readonly Superblock super = ref volume.Super;
         long unreserved = Math.Min(super.InodeCount / 4, UnreservedInodes) + volume.Space.InodesForRestore;
-        count = volume.Has(Feature.ReservationLimits) && count > 0 ? Math.Min(count, Reservable(caller)) : count;
+        if (volume.Has(Feature.ReservationLimits) && count > 0)
+        {
+            count = Math.Min(count, Reservable(caller));
+        }
         for (int i = 0; i < count && super.InodesFree > unreserved; i++)
         {
             body.Handle(ReserveOne(caller));

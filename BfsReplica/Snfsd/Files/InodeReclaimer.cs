@@ -112,9 +112,15 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
                 || volume.Space.LeftBytes < MinFreeBlocks * Volume.BlockBytes;
             bool exceedsShare = super.ClaimedBlocks > volume.Zones.Blocks / ClaimedShare
                 || super.Claimed.Inodes > super.InodeCount / ClaimedShare;
-            uint victim = IsDue(super.Unclaimed.First, isShort, nowNanos) ? super.Unclaimed.First
-                : IsDue(super.Claimed.First, isShort && exceedsShare, nowNanos) ? super.Claimed.First
-                : 0;
+            uint victim = 0;
+            if (IsDue(super.Unclaimed.First, isShort, nowNanos))
+            {
+                victim = super.Unclaimed.First;
+            }
+            else if (IsDue(super.Claimed.First, isShort && exceedsShare, nowNanos))
+            {
+                victim = super.Claimed.First;
+            }
             if (victim == 0 || i == (isShort ? MaxEvicted : MaxExpired) || !MayFree() || !budget.TryFreeFile())
             {
                 return;

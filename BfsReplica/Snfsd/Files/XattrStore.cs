@@ -16,12 +16,24 @@ internal sealed class XattrStore(Volume volume, SpaceCheck space, QuotaCheck quo
         ref readonly Inode inode = ref volume.GetInode(number);
         ReadOnlySpan<byte> all = XattrEntries.Of(volume, inode);
         int replaced = XattrEntries.Find(all, name) is >= 0 and var at ? XattrEntries.BytesAt(all, at) : 0;
-        return !isPresent ? Errno.Ok
-            : all.Length - replaced + XattrEntries.BytesOf(name, value) > FileLimits.MaxExtendedBytes ? Errno.ENOSPC
-            : inode.HasXattrs ? Errno.Ok
-            : !space.HasBlocks(1, caller) ? Errno.ENOSPC
-            : volume.Has(Feature.XattrQuota) && !quota.Allows(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT
-            : Errno.Ok;
+        if (!isPresent)
+        {
+            return Errno.Ok;
+        }
+        if (all.Length - replaced + XattrEntries.BytesOf(name, value) > FileLimits.MaxExtendedBytes)
+        {
+            return Errno.ENOSPC;
+        }
+        if (inode.HasXattrs)
+        {
+            return Errno.Ok;
+        }
+        if (!space.HasBlocks(1, caller))
+        {
+            return Errno.ENOSPC;
+        }
+        return volume.Has(Feature.XattrQuota) && !quota.Allows(inode.Uid, inode.Tree, 0, 1, caller)
+            ? Errno.EDQUOT : Errno.Ok;
     }
 
     /// <param name="isPresent">False removes the attribute.</param>
@@ -75,7 +87,11 @@ internal sealed class XattrStore(Volume volume, SpaceCheck space, QuotaCheck quo
         if (!inode.HasXattrs)
         {
             inode.XattrBlock = volume.AllocateBlock();
-            inode.Flags |= InodeFlags.Xattrs | (volume.Has(Feature.XattrQuota) ? InodeFlags.XattrsCharged : 0);
+            inode.Flags |= InodeFlags.Xattrs;
+            if (volume.Has(Feature.XattrQuota))
+            {
+                inode.Flags |= InodeFlags.XattrsCharged;
+            }
         }
         Span<byte> content = volume.ChangeBlock(inode.XattrBlock);
         content.Clear();

@@ -37,8 +37,14 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
             return Errno.EOPNOTSUPP;
         }
         inode.Flags &= ~(InodeFlags.Immutable | InodeFlags.AppendOnly);
-        inode.Flags |= (protection & AttributeFlags.IsImmutable) != 0 ? InodeFlags.Immutable : 0;
-        inode.Flags |= (protection & AttributeFlags.IsAppendOnly) != 0 ? InodeFlags.AppendOnly : 0;
+        if ((protection & AttributeFlags.IsImmutable) != 0)
+        {
+            inode.Flags |= InodeFlags.Immutable;
+        }
+        if ((protection & AttributeFlags.IsAppendOnly) != 0)
+        {
+            inode.Flags |= InodeFlags.AppendOnly;
+        }
         caller.MarkChanged(ref inode, times.Next(caller));
         return volume.WithAttributes(number, ref body);
     }
@@ -53,7 +59,10 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveToChange(handle, caller, out uint number);
-        status = status == Errno.Ok ? Check(volume.GetInode(number), wanted, caller) : status;
+        if (status == Errno.Ok)
+        {
+            status = Check(volume.GetInode(number), wanted, caller);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -92,13 +101,27 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
     {
         // Inline content that outgrows the inode moves to a block.
         bool takesBlock = inode.IsInline && size > Inode.InlineBytes && inode.Size > 0;
-        return inode.IsDirectory ? Errno.EISDIR
-            : !inode.IsRegular ? Errno.EINVAL
-            : !caller.MayUseOpen(inode, Permission.Write) ? Errno.EACCES
-            : size > FileContent.MaxFileBytes ? Errno.EFBIG
-            : takesBlock && !space.HasBlocksFor(inode, 1 + BlockMap.MaxIndirect, caller) ? Errno.ENOSPC
-            : takesBlock && !quota.Allows(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT
-            : Errno.Ok;
+        if (inode.IsDirectory)
+        {
+            return Errno.EISDIR;
+        }
+        if (!inode.IsRegular)
+        {
+            return Errno.EINVAL;
+        }
+        if (!caller.MayUseOpen(inode, Permission.Write))
+        {
+            return Errno.EACCES;
+        }
+        if (size > FileContent.MaxFileBytes)
+        {
+            return Errno.EFBIG;
+        }
+        if (takesBlock && !space.HasBlocksFor(inode, 1 + BlockMap.MaxIndirect, caller))
+        {
+            return Errno.ENOSPC;
+        }
+        return takesBlock && !quota.Allows(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT : Errno.Ok;
     }
 
     private void Apply(uint number, in NewAttributes wanted, scoped in Caller caller)
@@ -115,7 +138,10 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
             content.Resize(number, ref inode, wanted.Size);
             orphans.OnBlocksChanged(inode, blocksBefore);
             inode.MtimeNanos = times.DateOf(now);
-            inode.Mode = keepsPrivileges ? inode.Mode : caller.ModeAfterWrite(inode);
+            if (!keepsPrivileges)
+            {
+                inode.Mode = caller.ModeAfterWrite(inode);
+            }
         }
         if (wanted.Sets(SetAttrMask.Size | owners) && !(keepsPrivileges && caller.IsPrivileged))
         {
@@ -133,8 +159,14 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
 
     private void SetOwnerAndMode(ref Inode inode, in NewAttributes wanted, scoped in Caller caller)
     {
-        inode.Uid = wanted.Sets(SetAttrMask.Uid) ? wanted.Uid : inode.Uid;
-        inode.Gid = wanted.Sets(SetAttrMask.Gid) ? wanted.Gid : inode.Gid;
+        if (wanted.Sets(SetAttrMask.Uid))
+        {
+            inode.Uid = wanted.Uid;
+        }
+        if (wanted.Sets(SetAttrMask.Gid))
+        {
+            inode.Gid = wanted.Gid;
+        }
         if (wanted.Sets(SetAttrMask.Mode))
         {
             inode.Mode = FileRules.ModeOnceSet(inode.Mode, wanted.Mode, caller.Uid,
@@ -146,10 +178,14 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
 
     private static void SetTimes(ref Inode inode, in NewAttributes wanted, long now)
     {
-        inode.AtimeNanos = wanted.Sets(SetAttrMask.AtimeNow) ? now
-            : wanted.Sets(SetAttrMask.Atime) ? wanted.AtimeNanos : inode.AtimeNanos;
-        inode.MtimeNanos = wanted.Sets(SetAttrMask.MtimeNow) ? now
-            : wanted.Sets(SetAttrMask.Mtime) ? wanted.MtimeNanos : inode.MtimeNanos;
+        if (wanted.Sets(SetAttrMask.AtimeNow) || wanted.Sets(SetAttrMask.Atime))
+        {
+            inode.AtimeNanos = wanted.Sets(SetAttrMask.AtimeNow) ? now : wanted.AtimeNanos;
+        }
+        if (wanted.Sets(SetAttrMask.MtimeNow) || wanted.Sets(SetAttrMask.Mtime))
+        {
+            inode.MtimeNanos = wanted.Sets(SetAttrMask.MtimeNow) ? now : wanted.MtimeNanos;
+        }
     }
 
     /// <summary>The arguments of SetAttr, in wire order.</summary>

@@ -24,7 +24,10 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
-        status = status == Errno.Ok ? Names.Check(name) : status;
+        if (status == Errno.Ok)
+        {
+            status = Names.Check(name);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -53,12 +56,21 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         }
         Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
         uint type = mode & ModeBits.TypeMask;
-        type = type == 0 ? ModeBits.Regular : type;
+        if (type == 0)
+        {
+            type = ModeBits.Regular;
+        }
         bool device = type is ModeBits.CharDevice or ModeBits.BlockDevice;
-        return status != Errno.Ok ? status
-            : !device && type is not (ModeBits.Regular or ModeBits.Fifo or ModeBits.Socket) ? Errno.EINVAL
-            : device && !caller.MayMakeDevice(type, rdev) ? Errno.EPERM
-            : MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, caller, ref body);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (!device && type is not (ModeBits.Regular or ModeBits.Fifo or ModeBits.Socket))
+        {
+            return Errno.EINVAL;
+        }
+        return device && !caller.MayMakeDevice(type, rdev)
+            ? Errno.EPERM : MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, caller, ref body);
     }
 
     public Errno Mkdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -132,7 +144,11 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         inodes.Initialize(ref inode, directory, ModeBits.Regular | (mode & ModeBits.Permissions), caller);
         acls.Inherit(number, directory, mode, caller);
         (inode.Nlink, inode.Tree) = (0, tree);
-        inode.Flags |= InodeFlags.Unnamed | (volume.Has(Feature.ConfinedClients) ? InodeFlags.Hidden : 0);
+        inode.Flags |= InodeFlags.Unnamed;
+        if (volume.Has(Feature.ConfinedClients))
+        {
+            inode.Flags |= InodeFlags.Hidden;
+        }
         caller.MarkChanged(ref inode, times.Next(caller));
         volume.Own.Inherit(ref inode, directory);
         inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = times.DateOf(inode.CtimeNanos);
@@ -152,10 +168,18 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         }
         uint parent = 0;
         Errno status = handles.ResolveSource(handle, out uint number);
-        status = status == Errno.Ok
-            ? handles.ResolveDirectory(parentHandle, caller, Permission.Search, out parent) : status;
-        status = status == Errno.Ok ? CheckNewName(parent, name, caller, moreBlocks: 0, takesInode: false) : status;
-        status = status == Errno.Ok ? CheckLink(number, parent, name, caller) : status;
+        if (status == Errno.Ok)
+        {
+            status = handles.ResolveDirectory(parentHandle, caller, Permission.Search, out parent);
+        }
+        if (status == Errno.Ok)
+        {
+            status = CheckNewName(parent, name, caller, moreBlocks: 0, takesInode: false);
+        }
+        if (status == Errno.Ok)
+        {
+            status = CheckLink(number, parent, name, caller);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -196,11 +220,23 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
     private Errno CheckLink(uint number, uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller)
     {
         ref readonly Inode inode = ref volume.GetInode(number);
-        return inode.IsDirectory || inode.IsProtected || !caller.MayLink(inode) ? Errno.EPERM
-            : inode.Nlink == 0 && !(inode.IsUnnamed && inode.OrphanOwner == caller.Client + 1) ? Errno.ENOENT
-            : inode.Nlink >= FileRules.MaxLinks && !caller.IsAboveLimits ? Errno.EMLINK
-            : trees.CheckLink(number, parent) is not Errno.Ok and var refusal ? refusal
-            : quota.AllowsName(parent, name, caller) ? Errno.Ok : Errno.EDQUOT;
+        if (inode.IsDirectory || inode.IsProtected || !caller.MayLink(inode))
+        {
+            return Errno.EPERM;
+        }
+        if (inode.Nlink == 0 && !(inode.IsUnnamed && inode.OrphanOwner == caller.Client + 1))
+        {
+            return Errno.ENOENT;
+        }
+        if (inode.Nlink >= FileRules.MaxLinks && !caller.IsAboveLimits)
+        {
+            return Errno.EMLINK;
+        }
+        if (trees.CheckLink(number, parent) is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
+        return quota.AllowsName(parent, name, caller) ? Errno.Ok : Errno.EDQUOT;
     }
 
     /// <summary>Checks a new name: validity, permission, space, and the reserved inode if one is given.</summary>
@@ -213,16 +249,31 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             return status;
         }
         ref readonly Inode directory = ref volume.GetInode(parent);
-        return Names.IsDots(name) || directories.Find(directory, name) != 0
-                || (volume.IsSnapshotsName(parent, name) && !caller.IsOfReplicas) ? Errno.EEXIST
-            : directory.Nlink == 0 ? Errno.ENOENT
-            : !caller.May(directory, Permission.WriteAndSearch) ? Errno.EACCES
-            : directory.IsImmutable ? Errno.EPERM
-            : directories.IsFull(directory) || !space.HasRoomForNames(moreBlocks + (directory.HasDefaultAcl ? 1 : 0)
-                + (caller.Has(Rule.ExactSpaceCheck) && directories.HasRoom(directory, name)
-                    ? 0 : Directory.MaxNewBlocks), takesInode, caller) ? Errno.ENOSPC
-            : caller.Reserved != default && !inodes.IsReserved(caller.Reserved, caller.Client) ? Errno.ESTALE
-            : Errno.Ok;
+        if (Names.IsDots(name) || directories.Find(directory, name) != 0
+            || (volume.IsSnapshotsName(parent, name) && !caller.IsOfReplicas))
+        {
+            return Errno.EEXIST;
+        }
+        if (directory.Nlink == 0)
+        {
+            return Errno.ENOENT;
+        }
+        if (!caller.May(directory, Permission.WriteAndSearch))
+        {
+            return Errno.EACCES;
+        }
+        if (directory.IsImmutable)
+        {
+            return Errno.EPERM;
+        }
+        if (directories.IsFull(directory) || !space.HasRoomForNames(moreBlocks + (directory.HasDefaultAcl ? 1 : 0)
+            + (caller.Has(Rule.ExactSpaceCheck) && directories.HasRoom(directory, name) ? 0 : Directory.MaxNewBlocks),
+            takesInode, caller))
+        {
+            return Errno.ENOSPC;
+        }
+        return caller.Reserved != default && !inodes.IsReserved(caller.Reserved, caller.Client)
+            ? Errno.ESTALE : Errno.Ok;
     }
 
     private Errno MakeNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, scoped in Caller caller,
@@ -235,8 +286,15 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return status;
         }
-        int blocks = target.Length > Inode.InlineBytes ? 1
-            : volume.Has(Feature.XattrQuota) ? acls.InheritedBlocks(volume.GetInode(parent), mode) : 0;
+        int blocks = 0;
+        if (target.Length > Inode.InlineBytes)
+        {
+            blocks = 1;
+        }
+        else if (volume.Has(Feature.XattrQuota))
+        {
+            blocks = acls.InheritedBlocks(volume.GetInode(parent), mode);
+        }
         return quota.AllowsName(parent, name, caller)
             && quota.Allows(caller.Uid, trees.TreeOf(parent), 1, blocks, caller)
             ? AddNode(parent, name, mode, rdev, caller, ref body, target) : Errno.EDQUOT;

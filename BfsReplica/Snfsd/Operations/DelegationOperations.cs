@@ -63,7 +63,12 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
 
     public void CountChanges(uint count, scoped in Caller caller)
     {
-        volume.ChangeSuper().DelegatedChanges += IsHolder(caller) ? count : 0;
+        // The superblock counts as modified for every caller, as in the logs of earlier versions.
+        ref Superblock super = ref volume.ChangeSuper();
+        if (IsHolder(caller))
+        {
+            super.DelegatedChanges += count;
+        }
         partial.CountChanges(count, caller);
         _silent.NoteChanges(caller.Client, IsHolder(caller) || volume.Own.Exists);
     }
@@ -94,9 +99,24 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
             return Errno.EAGAIN;
         }
         body.I64(times.LatestNanos(caller));
-        body.U64((ulong)BlocksPromised | (quotas.IsUsed ? FileLimits.HasQuotas : 0)
-            | (shift != 0 ? FileLimits.HasShift : 0) | (volume.Own.Exists ? DelegationWire.IsPartial : 0)
-            | (knowsFencing && volume.Has(Feature.LockFencing) ? FileLimits.HasFencing : 0));
+        var promise = (ulong)BlocksPromised;
+        if (quotas.IsUsed)
+        {
+            promise |= FileLimits.HasQuotas;
+        }
+        if (shift != 0)
+        {
+            promise |= FileLimits.HasShift;
+        }
+        if (volume.Own.Exists)
+        {
+            promise |= DelegationWire.IsPartial;
+        }
+        if (knowsFencing && volume.Has(Feature.LockFencing))
+        {
+            promise |= FileLimits.HasFencing;
+        }
+        body.U64(promise);
         if (shift != 0)
         {
             body.I64(shift);
@@ -194,7 +214,10 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
             return volume.Has(Feature.RevocationNotice) ? Errno.ESTALE : Errno.Ok;
         }
         long recalled = volume.Super.RecalledNanos, waited = caller.ElapsedNanos - recalled;
-        waited = volume.Has(Feature.BoundedDelegationPause) ? Math.Min(waited, MaxPauseNanos / PausePerWait) : waited;
+        if (volume.Has(Feature.BoundedDelegationPause))
+        {
+            waited = Math.Min(waited, MaxPauseNanos / PausePerWait);
+        }
         long pause = Math.Max(MinPauseNanos, caller.Has(Rule.ProportionalPause) ? PausePerWait * waited : 0);
         End(caller.ElapsedNanos, recalled != 0 ? caller.ElapsedNanos + pause : 0);
         return Errno.Ok;

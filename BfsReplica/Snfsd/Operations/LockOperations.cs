@@ -176,9 +176,12 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
             return status;
         }
         ref readonly Inode inode = ref volume.GetInode(number);
-        return !inode.IsRegular ? Errno.EINVAL
-            : caller.MayUseOpen(inode, Permission.Read) || caller.MayUseOpen(inode, Permission.Write) ? Errno.Ok
-            : Errno.EACCES;
+        if (!inode.IsRegular)
+        {
+            return Errno.EINVAL;
+        }
+        return caller.MayUseOpen(inode, Permission.Read) || caller.MayUseOpen(inode, Permission.Write)
+            ? Errno.Ok : Errno.EACCES;
     }
 
     private bool TryReadLocks(scoped ref WireReader reader, FileHandle handle, scoped in Caller caller)
@@ -233,7 +236,10 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
     /// <returns>Whether it has expired.</returns>
     private bool AgeByContention(int index, HeldLock held, long nowNanos)
     {
-        held.UnrenewedNanos += held.ContendedNanos == 0 ? 0 : Math.Min(nowNanos - held.ContendedNanos, MaxGapNanos);
+        if (held.ContendedNanos != 0)
+        {
+            held.UnrenewedNanos += Math.Min(nowNanos - held.ContendedNanos, MaxGapNanos);
+        }
         held.ContendedNanos = nowNanos;
         if (held.UnrenewedNanos >= LockClock.ExpiryNanos)
         {

@@ -35,21 +35,30 @@ internal sealed class LookupOperations(Volume volume, Directory directories, Han
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
-        status = status == Errno.Ok ? Names.Check(name) : status;
+        if (status == Errno.Ok)
+        {
+            status = Names.Check(name);
+        }
         if (status != Errno.Ok)
         {
             return status;
         }
         ref readonly Inode directory = ref volume.GetInode(parent);
-        uint number = name.SequenceEqual("."u8) ? parent
-            : name.SequenceEqual(".."u8) ? directory.Parent
-            : directories.Find(directory, name);
+        uint number = name switch
+        {
+            [(byte)'.'] => parent,
+            [(byte)'.', (byte)'.'] => directory.Parent,
+            _ => directories.Find(directory, name),
+        };
         if (volume.SnapshotId != 0 && parent == FileHandle.Root.Inode && name.SequenceEqual(".."u8))
         {
             return volume.WithSnapshotsDirectory(ref body);
         }
-        return number != 0 ? volume.WithAttributes(number, ref body)
-            : volume.IsSnapshotsName(parent, name) ? volume.WithSnapshotsDirectory(ref body) : Errno.ENOENT;
+        if (number != 0)
+        {
+            return volume.WithAttributes(number, ref body);
+        }
+        return volume.IsSnapshotsName(parent, name) ? volume.WithSnapshotsDirectory(ref body) : Errno.ENOENT;
     }
 
     public Errno Readdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)

@@ -86,7 +86,10 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         while (handles.Remaining > 0)
         {
             bool isGranted = TryGrant(handles.Handle(), caller);
-            own.Granted += isGranted ? 1 : 0;
+            if (isGranted)
+            {
+                own.Granted++;
+            }
             body.U8(isGranted ? (byte)1 : (byte)0);
         }
     }
@@ -194,7 +197,10 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
                 body.Handle(new FileHandle(number, inode.Generation));
             }
         }
-        own.Recalls += own.RecalledCount > 0 ? 1u : 0;
+        if (own.RecalledCount > 0)
+        {
+            own.Recalls++;
+        }
         (own.RecalledCount, own.RecalledNanos) = (0, 0);
         volume.Touched?.Read(DelegationWire.RecallPart(slot));
         if (ends)
@@ -300,6 +306,9 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         volume.ChangeSuper().Snapshots.AwaitedSlots &= ~(1UL << slot);
         table.Slots[slot].Block = 0;
         table.Count--;
-        volume.Own = slot == volume.Own.Slot ? default : volume.Own;
+        if (slot == volume.Own.Slot)
+        {
+            volume.Own = default;
+        }
     }
 }

@@ -22,10 +22,18 @@ internal sealed class QuotaOperations(Volume volume, HandleResolver handles, Spa
             return status != Errno.Ok ? status : Errno.EPERM;
         }
         ulong subject = uid;
-        status = kind == QuotaKind.User ? Errno.Ok
-            : (maxBytes | maxFiles) == 0 && quotas.OfTree(trees.TreeOf(number)).Directory != number ? Errno.ENODATA
-            : trees.FindSubject(number, out subject);
-        status = status == Errno.Ok ? Apply(subject, number, maxBytes, maxFiles, caller) : status;
+        if (kind != QuotaKind.User)
+        {
+            if ((maxBytes | maxFiles) == 0 && quotas.OfTree(trees.TreeOf(number)).Directory != number)
+            {
+                return Errno.ENODATA;
+            }
+            status = trees.FindSubject(number, out subject);
+        }
+        if (status == Errno.Ok)
+        {
+            status = Apply(subject, number, maxBytes, maxFiles, caller);
+        }
         return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
     }
 
@@ -41,7 +49,10 @@ internal sealed class QuotaOperations(Volume volume, HandleResolver handles, Spa
         }
         WireWriter start = body;
         body.U64(0);
-        next = next < ulong.MaxValue ? quotas.Next(next) : next;
+        if (next < ulong.MaxValue)
+        {
+            next = quotas.Next(next);
+        }
         for (; count > 0 && next != ulong.MaxValue; next = quotas.Next(next + 1))
         {
             ref readonly Quota quota = ref quotas.Get(next);

@@ -32,7 +32,11 @@ internal sealed class ReadOperations(Volume volume, HandleResolver handles, File
             return Errno.EINVAL;
         }
         Errno status = handles.Resolve(handle, out uint number);
-        return status != Errno.Ok ? status : caller.May(volume.GetInode(number), mask) ? Errno.Ok : Errno.EACCES;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        return caller.May(volume.GetInode(number), mask) ? Errno.Ok : Errno.EACCES;
     }
 
     public Errno Read(ref WireReader reader, scoped in Caller caller, ResultPages? pages, ref WireWriter body)
@@ -129,7 +133,11 @@ internal sealed class ReadOperations(Volume volume, HandleResolver handles, File
         ref readonly Inode inode = ref volume.GetInode(number);
         if (!inode.IsRegular || offset >= inode.Size)
         {
-            return inode.IsRegular ? Errno.ENXIO : inode.IsDirectory ? Errno.EISDIR : Errno.EINVAL;
+            if (inode.IsRegular)
+            {
+                return Errno.ENXIO;
+            }
+            return inode.IsDirectory ? Errno.EISDIR : Errno.EINVAL;
         }
         if (!caller.MayReadOpen(inode) && !caller.MayUseOpen(inode, Permission.Write))
         {
@@ -137,10 +145,12 @@ internal sealed class ReadOperations(Volume volume, HandleResolver handles, File
         }
         int left = MaxSeekBlocks;
         // Inline content has no holes.
-        ulong found = !inode.IsInline
-            ? (ulong)volume.MapOf(inode.Flags).Seek(inode, (long)(offset / Volume.BlockBytes), target, ref left)
-                * Volume.BlockBytes
-            : target == SeekTarget.Data ? offset : inode.Size;
+        ulong found = target == SeekTarget.Data ? offset : inode.Size;
+        if (!inode.IsInline)
+        {
+            found = (ulong)volume.MapOf(inode.Flags).Seek(inode, (long)(offset / Volume.BlockBytes), target, ref left)
+                * Volume.BlockBytes;
+        }
         if (found >= inode.Size && target == SeekTarget.Data)
         {
             return Errno.ENXIO;

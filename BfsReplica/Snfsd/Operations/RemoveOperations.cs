@@ -39,7 +39,10 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
         bool isOrphan = inode.Nlink == 0 && held.Contains(new FileHandle(number, inode.Generation), inode.IsRegular);
         if (inode.Nlink == 0)
         {
-            inode.Flags |= volume.Has(Feature.ConfinedClients) ? reachability.HiddenBy(parent, inode.Gid) : 0;
+            if (volume.Has(Feature.ConfinedClients))
+            {
+                inode.Flags |= reachability.HiddenBy(parent, inode.Gid);
+            }
             if (isOrphan)
             {
                 orphans.Add(number, ref inode, caller.Client);
@@ -63,14 +66,21 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
-        status = status == Errno.Ok ? Names.Check(name) : status;
+        if (status == Errno.Ok)
+        {
+            status = Names.Check(name);
+        }
         if (status != Errno.Ok)
         {
             return status;
         }
         if (Names.IsDots(name))
         {
-            return !wantDirectory ? Errno.EISDIR : name.Length == 1 ? Errno.EINVAL : Errno.ENOTEMPTY;
+            if (!wantDirectory)
+            {
+                return Errno.EISDIR;
+            }
+            return name.Length == 1 ? Errno.EINVAL : Errno.ENOTEMPTY;
         }
         uint number = directories.Find(volume.GetInode(parent), name);
         status = number == 0 ? Errno.ENOENT : Check(parent, number, wantDirectory, caller);
@@ -93,12 +103,26 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
         ref readonly Inode victim = ref volume.GetInode(number);
         // A restore removes the name of a protected file as it is: its other names must stay protected.
         bool isProtected = caller.IsOfReplicas ? directory.IsProtected : IsNameProtected(directory, victim);
-        return caller.IsOutdatedFor(victim) ? Errno.EOUTDATED
-            : !caller.May(directory, Permission.WriteAndSearch) ? Errno.EACCES
-            : !caller.MayRemove(directory, victim) || isProtected ? Errno.EPERM
-            : wantDirectory && !victim.IsDirectory ? Errno.ENOTDIR
-            : !wantDirectory && victim.IsDirectory ? Errno.EISDIR
-            : wantDirectory && victim.Entries > 0 ? Errno.ENOTEMPTY
-            : Errno.Ok;
+        if (caller.IsOutdatedFor(victim))
+        {
+            return Errno.EOUTDATED;
+        }
+        if (!caller.May(directory, Permission.WriteAndSearch))
+        {
+            return Errno.EACCES;
+        }
+        if (!caller.MayRemove(directory, victim) || isProtected)
+        {
+            return Errno.EPERM;
+        }
+        if (wantDirectory && !victim.IsDirectory)
+        {
+            return Errno.ENOTDIR;
+        }
+        if (!wantDirectory && victim.IsDirectory)
+        {
+            return Errno.EISDIR;
+        }
+        return wantDirectory && victim.Entries > 0 ? Errno.ENOTEMPTY : Errno.Ok;
     }
 }

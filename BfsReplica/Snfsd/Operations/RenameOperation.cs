@@ -37,9 +37,18 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveDirectory(from, caller, Permission.Search, out a.From);
-        status = status == Errno.Ok ? handles.ResolveDirectory(to, caller, Permission.Search, out a.To) : status;
-        status = status == Errno.Ok ? Names.Check(a.Name) : status;
-        status = status == Errno.Ok ? Names.Check(a.NewName) : status;
+        if (status == Errno.Ok)
+        {
+            status = handles.ResolveDirectory(to, caller, Permission.Search, out a.To);
+        }
+        if (status == Errno.Ok)
+        {
+            status = Names.Check(a.Name);
+        }
+        if (status == Errno.Ok)
+        {
+            status = Names.Check(a.NewName);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -63,7 +72,10 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         else
         {
             status = a.IsExchange ? Exchange(a, caller, ref body) : Move(a, caller, ref body);
-            status = status == Errno.Ok && a.LeavesWhiteout ? creates.AddWhiteout(a.From, a.Name, caller) : status;
+            if (status == Errno.Ok && a.LeavesWhiteout)
+            {
+                status = creates.AddWhiteout(a.From, a.Name, caller);
+            }
         }
         volume.WriteAttributes(a.From, ref body);
         volume.WriteAttributes(a.To, ref body);
@@ -100,7 +112,10 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
             return Errno.EOUTDATED;
         }
         Errno status = a.LeavesWhiteout ? CheckWhiteout(a.From, from, caller) : Errno.Ok;
-        status = status == Errno.Ok ? CheckPermissions(a, from, to, source, caller) : status;
+        if (status == Errno.Ok)
+        {
+            status = CheckPermissions(a, from, to, source, caller);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -110,18 +125,28 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
             return makesCycle is null ? Errno.ELOOP : Errno.EINVAL;
         }
         status = a.Target != 0 && !a.IsExchange && a.Source != a.Target ? CheckReplaced(a, source) : Errno.Ok;
-        status = status == Errno.Ok && a.From != a.To
-            ? CheckMovedDirectories(a, volume.GetInode(a.Source), caller) : status;
+        if (status == Errno.Ok && a.From != a.To)
+        {
+            status = CheckMovedDirectories(a, volume.GetInode(a.Source), caller);
+        }
         return status == Errno.Ok ? CheckDestination(a, caller) : status;
     }
 
-    private Errno CheckWhiteout(uint number, in Inode from, scoped in Caller caller) =>
-        !caller.MayMakeDevice(ModeBits.CharDevice, 0) ? Errno.EPERM
-        : !quota.Allows(caller.Uid, trees.TreeOf(number), 1, 2 * Directory.MaxNewBlocks, caller) ? Errno.EDQUOT
-        : volume.Super.InodesFree == 0
-            || !space.HasRoomForNames((2 * Directory.MaxNewBlocks) + (from.HasDefaultAcl ? 1 : 0),
-                takesInode: volume.Has(Feature.SingleSpaceCheck), caller) ? Errno.ENOSPC
-        : Errno.Ok;
+    private Errno CheckWhiteout(uint number, in Inode from, scoped in Caller caller)
+    {
+        if (!caller.MayMakeDevice(ModeBits.CharDevice, 0))
+        {
+            return Errno.EPERM;
+        }
+        if (!quota.Allows(caller.Uid, trees.TreeOf(number), 1, 2 * Directory.MaxNewBlocks, caller))
+        {
+            return Errno.EDQUOT;
+        }
+        int blocks = (2 * Directory.MaxNewBlocks) + (from.HasDefaultAcl ? 1 : 0);
+        bool hasRoom = volume.Super.InodesFree != 0
+            && space.HasRoomForNames(blocks, takesInode: volume.Has(Feature.SingleSpaceCheck), caller);
+        return hasRoom ? Errno.Ok : Errno.ENOSPC;
+    }
 
     private Errno CheckPermissions(in Arguments a, in Inode from, in Inode to, in Inode source, scoped in Caller caller)
     {
@@ -136,18 +161,28 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
     }
 
     /// <summary>Whether a directory would move below itself; null if the tree is too deep to tell.</summary>
-    private bool? MakesCycle(in Arguments a) => a.From == a.To ? false
-        : volume.IsInside(a.To, a.Source, ref budget.Ancestors) is not false and var inside ? inside
-        : a.IsExchange ? volume.IsInside(a.From, a.Target, ref budget.Ancestors) : false;
+    private bool? MakesCycle(in Arguments a)
+    {
+        if (a.From == a.To)
+        {
+            return false;
+        }
+        if (volume.IsInside(a.To, a.Source, ref budget.Ancestors) is not false and var inside)
+        {
+            return inside;
+        }
+        return a.IsExchange ? volume.IsInside(a.From, a.Target, ref budget.Ancestors) : false;
+    }
 
     private Errno CheckReplaced(in Arguments a, in Inode source)
     {
         ref readonly Inode target = ref volume.GetInode(a.Target);
-        return source.IsDirectory && !target.IsDirectory ? Errno.ENOTDIR
-            : !source.IsDirectory && target.IsDirectory ? Errno.EISDIR
-            // This also covers a target that contains the source.
-            : target.IsDirectory && target.Entries > 0 ? Errno.ENOTEMPTY
-            : Errno.Ok;
+        if (source.IsDirectory != target.IsDirectory)
+        {
+            return source.IsDirectory ? Errno.ENOTDIR : Errno.EISDIR;
+        }
+        // This also covers a target that contains the source.
+        return target.IsDirectory && target.Entries > 0 ? Errno.ENOTEMPTY : Errno.Ok;
     }
 
     /// <summary>Moving a directory to another parent rewrites its <c>..</c>, which needs write permission.</summary>
@@ -161,16 +196,30 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
     private Errno CheckDestination(in Arguments a, scoped in Caller caller)
     {
         ref readonly Inode to = ref volume.GetInode(a.To);
-        return to.Nlink == 0 ? Errno.ENOENT
-            : a.From != a.To
-                && trees.CheckRename(a.From, a.To, a.Source, a.IsExchange ? a.Target : 0, ref budget.Ancestors)
-                    is not Errno.Ok and var refusal ? refusal
-            : a.Target != 0 ? Errno.Ok
-            : directories.IsFull(to) ? Errno.ENOSPC
-            : !quota.AllowsName(a.To, a.NewName, caller) ? Errno.EDQUOT
-            : !(caller.Has(Rule.RenameOnFullDrive) && directories.HasRoom(to, a.NewName))
-                && !space.HasBlocks(Directory.MaxNewBlocks, caller, forName: true) ? Errno.ENOSPC
-            : Errno.Ok;
+        if (to.Nlink == 0)
+        {
+            return Errno.ENOENT;
+        }
+        if (a.From != a.To
+            && trees.CheckRename(a.From, a.To, a.Source, a.IsExchange ? a.Target : 0, ref budget.Ancestors)
+                is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
+        if (a.Target != 0)
+        {
+            return Errno.Ok;
+        }
+        if (directories.IsFull(to))
+        {
+            return Errno.ENOSPC;
+        }
+        if (!quota.AllowsName(a.To, a.NewName, caller))
+        {
+            return Errno.EDQUOT;
+        }
+        return !(caller.Has(Rule.RenameOnFullDrive) && directories.HasRoom(to, a.NewName))
+            && !space.HasBlocks(Directory.MaxNewBlocks, caller, forName: true) ? Errno.ENOSPC : Errno.Ok;
     }
 
     private Errno Move(in Arguments a, scoped in Caller caller, ref WireWriter body)

@@ -55,12 +55,7 @@ internal static class Results
             Uid = inode.Uid,
             Gid = inode.Gid,
             Rdev = inode.IsDevice ? inode.Rdev : 0,
-            Flags = (inode.HasXattrs ? AttributeFlags.HasExtended : 0)
-                | (inode.HasAcl ? AttributeFlags.HasAccessList : 0)
-                | (inode.HasDefaultAcl ? AttributeFlags.HasDefaultList : 0)
-                | (inode.HasCapabilities ? AttributeFlags.HasCapabilities : 0)
-                | (inode.IsImmutable ? AttributeFlags.IsImmutable : 0)
-                | ((inode.Flags & InodeFlags.AppendOnly) != 0 ? AttributeFlags.IsAppendOnly : 0),
+            Flags = FlagsOf(inode),
         };
         if (inode.IsDirectory)
         {
@@ -71,5 +66,41 @@ internal static class Results
             attributes.MtimeNanos = volume.SnapshotClockNanos;
         }
         return attributes;
+    }
+
+    private static AttributeFlags FlagsOf(in Inode inode)
+    {
+        AttributeFlags flags = 0;
+        if (inode.HasXattrs)
+        {
+            flags |= AttributeFlags.HasExtended;
+        }
+        if (inode.HasAcl)
+        {
+            flags |= AttributeFlags.HasAccessList;
+        }
+        if (inode.HasDefaultAcl)
+        {
+            flags |= AttributeFlags.HasDefaultList;
+        }
+        if (inode.HasCapabilities)
+        {
+            flags |= AttributeFlags.HasCapabilities;
+        }
+        return flags | ProtectionOf(inode.Flags);
+    }
+
+    public static AttributeFlags ProtectionOf(InodeFlags inode)
+    {
+        AttributeFlags flags = 0;
+        if ((inode & InodeFlags.Immutable) != 0)
+        {
+            flags |= AttributeFlags.IsImmutable;
+        }
+        if ((inode & InodeFlags.AppendOnly) != 0)
+        {
+            flags |= AttributeFlags.IsAppendOnly;
+        }
+        return flags;
     }
 }

@@ -58,7 +58,11 @@ internal sealed class SessionOperations(Volume volume, HandleResolver handles, I
         AdoptRules(ref reader);
         locks.ReleaseAll(caller.Client);
         reclaimer.NoteOpener((uint)caller.Client + 1, caller.ElapsedNanos);
-        return !reclaimer.TryReleaseOrphans(caller) ? Errno.EAGAIN : reader.Ok ? Errno.Ok : Errno.EINVAL;
+        if (!reclaimer.TryReleaseOrphans(caller))
+        {
+            return Errno.EAGAIN;
+        }
+        return reader.Ok ? Errno.Ok : Errno.EINVAL;
     }
 
     /// <summary>Releases what a client holds whose session the administrators have ended.</summary>

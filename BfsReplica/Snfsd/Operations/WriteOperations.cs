@@ -26,7 +26,10 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
         {
             return status;
         }
-        offset = (flags & AppendFlag) != 0 ? volume.GetInode(number).Size : offset;
+        if ((flags & AppendFlag) != 0)
+        {
+            offset = volume.GetInode(number).Size;
+        }
         status = WriteAt(number, offset, data, flags, caller);
         return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
     }
@@ -63,9 +66,11 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveToChange(handle, caller, out uint number);
-        status = status == Errno.Ok
-            ? CheckWrite(volume.GetInode(number), offset, change == AllocateChange.Free ? 0 : (int)length, caller)
-            : status;
+        if (status == Errno.Ok)
+        {
+            int written = change == AllocateChange.Free ? 0 : (int)length;
+            status = CheckWrite(volume.GetInode(number), offset, written, caller);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -78,7 +83,10 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
         else
         {
             content.Preallocate(ref inode, offset, offset + length);
-            inode.Size = change == AllocateChange.KeepSize ? inode.Size : Math.Max(inode.Size, offset + length);
+            if (change != AllocateChange.KeepSize)
+            {
+                inode.Size = Math.Max(inode.Size, offset + length);
+            }
         }
         EndWrite(number, ref inode, blocksBefore, keepsSetIds: !volume.Has(Feature.SetGidByMembership), caller);
         return volume.WithAttributes(number, ref body);
@@ -95,7 +103,10 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveToChange(targetHandle, caller, out uint target);
-        status = status == Errno.Ok ? handles.ResolveSource(sourceHandle, out _) : status;
+        if (status == Errno.Ok)
+        {
+            status = handles.ResolveSource(sourceHandle, out _);
+        }
         if (status != Errno.Ok)
         {
             return status;
@@ -103,7 +114,11 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
         ref readonly Inode source = ref volume.GetInode(sourceHandle.Inode);
         if (!source.IsRegular || !caller.MayReadOpen(source))
         {
-            return source.IsRegular ? Errno.EACCES : source.IsDirectory ? Errno.EISDIR : Errno.EINVAL;
+            if (source.IsRegular)
+            {
+                return Errno.EACCES;
+            }
+            return source.IsDirectory ? Errno.EISDIR : Errno.EINVAL;
         }
         int length = (int)Math.Min(wanted, source.Size - Math.Min(source.Size, sourceOffset));
         bool overlaps = target == sourceHandle.Inode
@@ -180,11 +195,13 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.ENOSPC;
         }
-        return !space.HasBlocksFor(inode, content.MaxNewBlocksFor(inode, offset, length), caller) ? Errno.ENOSPC
-            : quota.IsNeeded
-                && !quota.Allows(inode.Uid, inode.Tree, 0, content.NewBlocksFor(inode, offset, length), caller)
-                ? Errno.EDQUOT
-            : Errno.Ok;
+        if (!space.HasBlocksFor(inode, content.MaxNewBlocksFor(inode, offset, length), caller))
+        {
+            return Errno.ENOSPC;
+        }
+        return quota.IsNeeded
+            && !quota.Allows(inode.Uid, inode.Tree, 0, content.NewBlocksFor(inode, offset, length), caller)
+            ? Errno.EDQUOT : Errno.Ok;
     }
 
     private ref Inode BeginWrite(uint number, out uint blocksBefore)

@@ -22,12 +22,24 @@ internal enum XattrNamespace
 
 internal static class XattrNamespaces
 {
-    public static XattrNamespace NamespaceOf(this Volume volume, scoped ReadOnlySpan<byte> name) =>
-        name.StartsWith("user."u8) ? XattrNamespace.User
-        : name.StartsWith("trusted."u8) ? XattrNamespace.Trusted
-        : name.SequenceEqual(XattrStore.CapabilitiesName)
-            ? (volume.Has(Feature.FileCapabilities) ? XattrNamespace.Capabilities : XattrNamespace.Unknown)
-        : name.StartsWith("security."u8) ? XattrNamespace.Security
-        : Acl.IsName(name) && volume.Has(Feature.Acls) ? XattrNamespace.Acl
-        : XattrNamespace.Unknown;
+    public static XattrNamespace NamespaceOf(this Volume volume, scoped ReadOnlySpan<byte> name)
+    {
+        if (name.StartsWith("user."u8))
+        {
+            return XattrNamespace.User;
+        }
+        if (name.StartsWith("trusted."u8))
+        {
+            return XattrNamespace.Trusted;
+        }
+        if (name.SequenceEqual(XattrStore.CapabilitiesName))
+        {
+            return volume.Has(Feature.FileCapabilities) ? XattrNamespace.Capabilities : XattrNamespace.Unknown;
+        }
+        if (name.StartsWith("security."u8))
+        {
+            return XattrNamespace.Security;
+        }
+        return Acl.IsName(name) && volume.Has(Feature.Acls) ? XattrNamespace.Acl : XattrNamespace.Unknown;
+    }
 }

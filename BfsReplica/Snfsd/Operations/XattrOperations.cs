@@ -17,11 +17,21 @@ internal sealed class XattrOperations(Volume volume, HandleResolver handles, Xat
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveToChange(handle, caller, out uint number);
-        status = status == Errno.Ok ? CheckPermission(volume.GetInode(number), name, change, caller) : status;
-        status = status != Errno.Ok ? status
-            : volume.GetInode(number).IsProtected ? Errno.EPERM
-            : volume.NamespaceOf(name) == XattrNamespace.Acl
-                ? acls.Set(number, name, change == ExtendedChange.Remove ? default : value, caller)
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        status = CheckPermission(volume.GetInode(number), name, change, caller);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (volume.GetInode(number).IsProtected)
+        {
+            return Errno.EPERM;
+        }
+        status = volume.NamespaceOf(name) == XattrNamespace.Acl
+            ? acls.Set(number, name, change == ExtendedChange.Remove ? default : value, caller)
             : Apply(number, name, value, change, caller);
         if (status != Errno.Ok)
         {
@@ -36,9 +46,12 @@ internal sealed class XattrOperations(Volume volume, HandleResolver handles, Xat
     {
         bool exists = XattrEntries.Find(XattrEntries.Of(volume, volume.GetInode(number)), name) >= 0;
         bool isPresent = change != ExtendedChange.Remove;
-        Errno status = !exists && change is ExtendedChange.Replace or ExtendedChange.Remove ? Errno.ENODATA
-            : exists && change == ExtendedChange.Create ? Errno.EEXIST
-            : xattrs.CheckRoom(number, name, value, isPresent, caller);
+        if (!exists && change is ExtendedChange.Replace or ExtendedChange.Remove)
+        {
+            return Errno.ENODATA;
+        }
+        Errno status = exists && change == ExtendedChange.Create
+            ? Errno.EEXIST : xattrs.CheckRoom(number, name, value, isPresent, caller);
         if (status == Errno.Ok)
         {
             xattrs.Store(number, name, value, isPresent);
@@ -50,13 +63,15 @@ internal sealed class XattrOperations(Volume volume, HandleResolver handles, Xat
         scoped in Caller caller) => volume.NamespaceOf(name) switch
         {
             XattrNamespace.Unknown => Errno.EOPNOTSUPP,
-            XattrNamespace.User => !inode.IsRegular && !inode.IsDirectory ? Errno.EPERM
-                : (inode.Mode & ModeBits.Sticky) != 0 && inode.IsDirectory && !caller.Owns(inode) ? Errno.EPERM
-                : caller.May(inode, Permission.Write) ? Errno.Ok : Errno.EACCES,
-            XattrNamespace.Acl => !xattrs.IsSupportedBy(inode) || inode.IsSymlink ? Errno.EOPNOTSUPP
-                : caller.Owns(inode) ? Errno.Ok : Errno.EPERM,
+            XattrNamespace.User when !inode.IsRegular && !inode.IsDirectory => Errno.EPERM,
+            XattrNamespace.User when (inode.Mode & ModeBits.Sticky) != 0 && inode.IsDirectory && !caller.Owns(inode) =>
+                Errno.EPERM,
+            XattrNamespace.User => caller.May(inode, Permission.Write) ? Errno.Ok : Errno.EACCES,
+            XattrNamespace.Acl when !xattrs.IsSupportedBy(inode) || inode.IsSymlink => Errno.EOPNOTSUPP,
+            XattrNamespace.Acl => caller.Owns(inode) ? Errno.Ok : Errno.EPERM,
             XattrNamespace.Capabilities when change == ExtendedChange.Remove =>
                 caller.MayUseOpen(inode, Permission.Write) ? Errno.Ok : Errno.EPERM,
-            _ => !xattrs.IsSupportedBy(inode) ? Errno.EOPNOTSUPP : caller.IsPrivileged ? Errno.Ok : Errno.EPERM,
+            _ when !xattrs.IsSupportedBy(inode) => Errno.EOPNOTSUPP,
+            _ => caller.IsPrivileged ? Errno.Ok : Errno.EPERM,
         };
 }

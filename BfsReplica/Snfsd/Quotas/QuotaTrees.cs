@@ -78,7 +78,10 @@ internal sealed class QuotaTrees(Volume volume, QuotaTable quotas, DirectoryQueu
                 return inside is null ? Errno.ELOOP : Errno.EBUSY;
             }
             // The number of a removed tree can be reused once no inode has it.
-            subject += at == subject && (other.IsLimited || !quotas.HasCountedAll(other)) ? 1u : 0;
+            if (at == subject && (other.IsLimited || !quotas.HasCountedAll(other)))
+            {
+                subject++;
+            }
         }
         return subject <= FileLimits.FirstTree + ushort.MaxValue ? Errno.Ok : Errno.ENOSPC;
     }
@@ -98,8 +101,11 @@ internal sealed class QuotaTrees(Volume volume, QuotaTable quotas, DirectoryQueu
         {
             return TreeOf(from) == TreeOf(to) ? Errno.Ok : Errno.EXDEV;
         }
-        return TreeOf(from, ref stepsLeft) is not { } left || TreeOf(to, ref stepsLeft) is not { } entered ? Errno.ELOOP
-            : left == entered ? Errno.Ok : Errno.EXDEV;
+        if (TreeOf(from, ref stepsLeft) is not { } left || TreeOf(to, ref stepsLeft) is not { } entered)
+        {
+            return Errno.ELOOP;
+        }
+        return left == entered ? Errno.Ok : Errno.EXDEV;
     }
 
     private bool MayContainTree(uint number)

@@ -47,7 +47,15 @@ internal sealed class SessionReader(ClusterConfig config, Volume volume, Directo
     {
         int slot = volume.Super.Delegations.ActiveSlotOf(index);
         bool holdsDrive = volume.Super.DelegatedTo == index + 1;
-        ulong changes = holdsDrive ? volume.Super.DelegatedChanges : slot >= 0 ? volume.GetDelegation(slot).Changes : 0;
+        ulong changes = 0;
+        if (holdsDrive)
+        {
+            changes = volume.Super.DelegatedChanges;
+        }
+        else if (slot >= 0)
+        {
+            changes = volume.GetDelegation(slot).Changes;
+        }
         return new ClientSession(client)
         {
             HasDelegation = holdsDrive || slot >= 0,
@@ -67,7 +75,10 @@ internal sealed class SessionReader(ClusterConfig config, Volume volume, Directo
         for (int read = 0; read < MaxOrphansRead && number != 0; read++)
         {
             ref readonly Inode inode = ref volume.PeekInode(number);
-            count += inode.IsReserved ? 0 : 1;
+            if (!inode.IsReserved)
+            {
+                count++;
+            }
             number = inode.OrphanNext;
         }
         return count;

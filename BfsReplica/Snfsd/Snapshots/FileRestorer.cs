@@ -146,8 +146,14 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
             {
                 client.PunchHole(file, offset, length);
             }
-            offset += client.IsOk ? (ulong)length : 0;
-            written += client.IsOk && difference == Difference.Data ? length : 0;
+            if (client.IsOk)
+            {
+                offset += (ulong)length;
+            }
+            if (client.IsOk && difference == Difference.Data)
+            {
+                written += length;
+            }
         }
         return written;
     }
@@ -197,14 +203,23 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
         {
             _live.Read(live, offset, _present.AsSpan(0, within));
         }
-        return block.SequenceEqual(_present.AsSpan(0, block.Length)) ? Difference.None
-            : old == 0 ? Difference.Hole : Difference.Data;
+        if (block.SequenceEqual(_present.AsSpan(0, block.Length)))
+        {
+            return Difference.None;
+        }
+        return old == 0 ? Difference.Hole : Difference.Data;
     }
 
     /// <summary>Where a block's content is in the region; 0 for a hole, and negative if it is in the inode.</summary>
-    private static long PlaceOf(Volume of, in Inode file, ulong offset) => file.IsInline ? -1
-        : of.MapOf(file.Flags).Find(file, (long)(offset / Volume.BlockBytes)) is > 0 and var block ? of.OffsetOf(block)
-        : 0;
+    private static long PlaceOf(Volume of, in Inode file, ulong offset)
+    {
+        if (file.IsInline)
+        {
+            return -1;
+        }
+        return of.MapOf(file.Flags).Find(file, (long)(offset / Volume.BlockBytes)) is > 0 and var block
+            ? of.OffsetOf(block) : 0;
+    }
 
     private void RestoreXattrs(in Inode source, FileHandle file)
     {

@@ -43,7 +43,13 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
         return IsOk;
     }
 
-    public void Fail(Errno error) => Status = IsOk ? error : Status;
+    public void Fail(Errno error)
+    {
+        if (IsOk)
+        {
+            Status = error;
+        }
+    }
 
     /// <summary>Goes on after an error that the caller has dealt with.</summary>
     public void Resume() => Status = Errno.Ok;
@@ -69,7 +75,13 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
             writer.U32((like.Mode & ModeBits.TypeMask) | (like.IsDirectory ? 0x1c0u : 0x180u));
             writer.U32(like.IsDevice ? like.Rdev : 0);
         }
-        Run(like.IsSymlink ? FileOp.Symlink : like.IsDirectory ? FileOp.Mkdir : FileOp.Mknod, writer);
+        FileOp op = like switch
+        {
+            { IsSymlink: true } => FileOp.Symlink,
+            { IsDirectory: true } => FileOp.Mkdir,
+            _ => FileOp.Mknod,
+        };
+        Run(op, writer);
     }
 
     public void Link(FileHandle file, FileHandle directory, ReadOnlySpan<byte> name)
@@ -125,8 +137,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
     public void Protect(FileHandle file, InodeFlags flags)
     {
         WireWriter writer = Begin(file);
-        writer.U32((uint)(((flags & InodeFlags.Immutable) != 0 ? AttributeFlags.IsImmutable : 0)
-            | ((flags & InodeFlags.AppendOnly) != 0 ? AttributeFlags.IsAppendOnly : 0)));
+        writer.U32((uint)Results.ProtectionOf(flags));
         Run(FileOp.Protect, writer);
     }
 

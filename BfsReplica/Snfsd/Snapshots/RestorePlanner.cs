@@ -185,7 +185,10 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
     {
         ref RestoreCost cost = ref Job.Cost;
         cost.NewInodes++;
-        cost.XattrBlocks += wanted.HasXattrs ? 1 : 0;
+        if (wanted.HasXattrs)
+        {
+            cost.XattrBlocks++;
+        }
         Plan.Created++;
         if (wanted.IsDirectory || wanted.IsInline)
         {
@@ -209,9 +212,15 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
         }
         ref RestoreCost cost = ref Job.Cost;
         cost.ChangedInodes++;
-        cost.XattrBlocks += wanted.HasXattrs || file.HasXattrs ? 1 : 0;
+        if (wanted.HasXattrs || file.HasXattrs)
+        {
+            cost.XattrBlocks++;
+        }
         cost.ContentBlocks += content;
-        cost.NarrowBlocks += volume.MapOf(file.Flags).Reach == Reach.Narrow ? content : 0;
+        if (volume.MapOf(file.Flags).Reach == Reach.Narrow)
+        {
+            cost.NarrowBlocks += content;
+        }
         if (!isInPlace)
         {
             Plan.Moved++;

@@ -118,7 +118,10 @@ internal sealed class SnapshotDeleter(Volume volume)
             for (; left > 0 && snapshot.Uncounted != 0; left--)
             {
                 ref readonly PageVersion version = ref volume.Versions[snapshot.Uncounted];
-                snapshot.Exclusive += version.ContentBirth >= olderEnd ? 1 : 0;
+                if (version.ContentBirth >= olderEnd)
+                {
+                    snapshot.Exclusive++;
+                }
                 snapshot.Uncounted = version.NextDead;
             }
             if (snapshot.Uncounted != 0)

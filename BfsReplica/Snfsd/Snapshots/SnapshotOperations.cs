@@ -18,7 +18,10 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
         uint id = 0;
         Errno status = !reader.Ok || !SnapshotWire.IsValidName(name) || name.StartsWith(SnapshotWire.ScheduledPrefix)
             ? Errno.EINVAL : CheckRights(caller);
-        status = status == Errno.Ok ? taker.Request(name, SnapshotPeriods.None, caller, out id) : status;
+        if (status == Errno.Ok)
+        {
+            status = taker.Request(name, SnapshotPeriods.None, caller, out id);
+        }
         body.U32(id);
         return status;
     }
@@ -105,9 +108,18 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
         return (options & RestoreOptions.MayRemovePath) != 0;
     }
 
-    private Errno CheckRights(scoped in Caller caller) => caller.IsWriteBack ? Errno.ENOSYS
-        : !caller.MayManage(volume.PeekInode(FileHandle.Root.Inode)) ? Errno.EPERM
-        : hasAdministrators ? Errno.Ok : Errno.EOPNOTSUPP;
+    private Errno CheckRights(scoped in Caller caller)
+    {
+        if (caller.IsWriteBack)
+        {
+            return Errno.ENOSYS;
+        }
+        if (!caller.MayManage(volume.PeekInode(FileHandle.Root.Inode)))
+        {
+            return Errno.EPERM;
+        }
+        return hasAdministrators ? Errno.Ok : Errno.EOPNOTSUPP;
+    }
 
     /// <param name="top">The path's inode in the snapshot; 0 after an error.</param>
     private Errno FindPath(uint source, ReadOnlySpan<byte> path, out uint top)
@@ -122,8 +134,11 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
         foreach (Range part in path.IsEmpty ? default : path.Split((byte)'/'))
         {
             ref readonly Inode directory = ref view.PeekInode(number);
-            Errno status = Names.IsDots(path[part]) ? Errno.EINVAL
-                : directory.IsDirectory ? Names.Check(path[part]) : Errno.ENOTDIR;
+            if (Names.IsDots(path[part]))
+            {
+                return Errno.EINVAL;
+            }
+            Errno status = directory.IsDirectory ? Names.Check(path[part]) : Errno.ENOTDIR;
             if (status != Errno.Ok || (number = _snapshotDirectories.Find(directory, path[part])) == 0)
             {
                 return status != Errno.Ok ? status : Errno.ENOENT;

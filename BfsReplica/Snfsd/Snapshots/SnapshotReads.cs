@@ -46,9 +46,12 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
         }
         (view.Touched, caller.Volume) = (volume.Touched, Select(place));
         handles.BeginRequest(caller.LimitedClient, caller.Client);
-        Errno status = op is FileOp.Fsync or FileOp.GetLocks ? handles.Resolve(handle, out _)
-            : op == FileOp.Access && (rest.U32() & Permission.Write) != 0 ? Errno.EROFS
-            : router.Route(op, ref reader, caller, pages, ref body);
+        Errno status = op switch
+        {
+            FileOp.Fsync or FileOp.GetLocks => handles.Resolve(handle, out _),
+            FileOp.Access when (rest.U32() & Permission.Write) != 0 => Errno.EROFS,
+            _ => router.Route(op, ref reader, caller, pages, ref body),
+        };
         view.Touched = null;
         return status;
     }

@@ -44,7 +44,10 @@ internal sealed class SnapshotScheduler(Volume volume, SnapshotTaker taker, Snap
             for (int i = 0; i < Minutes.Length; i++)
             {
                 // A period that is switched on gets its first snapshot at once.
-                state.Taken[i] = state.Schedule.KeptOf(PeriodOf(i)) == 0 ? Never : state.Taken[i];
+                if (state.Schedule.KeptOf(PeriodOf(i)) == 0)
+                {
+                    state.Taken[i] = Never;
+                }
             }
             (state.Schedule, state.TriedMinute) = (schedule, Never);
         }
@@ -66,7 +69,10 @@ internal sealed class SnapshotScheduler(Volume volume, SnapshotTaker taker, Snap
                 out _);
             for (int i = 0; status == Errno.Ok && i < Minutes.Length; i++)
             {
-                state.Taken[i] = (periods & PeriodOf(i)) != 0 ? state.TriedMinute : state.Taken[i];
+                if ((periods & PeriodOf(i)) != 0)
+                {
+                    state.Taken[i] = state.TriedMinute;
+                }
             }
         }
         Expire(caller.ClockNanos);
@@ -86,7 +92,10 @@ internal sealed class SnapshotScheduler(Volume volume, SnapshotTaker taker, Snap
         {
             bool isNew = (minute + MinutesSinceMonday) / Minutes[i]
                 != (State.Taken[i] + MinutesSinceMonday) / Minutes[i];
-            due |= isNew && State.Schedule.KeptOf(PeriodOf(i)) > 0 ? PeriodOf(i) : SnapshotPeriods.None;
+            if (isNew && State.Schedule.KeptOf(PeriodOf(i)) > 0)
+            {
+                due |= PeriodOf(i);
+            }
         }
         return due;
     }

@@ -50,7 +50,10 @@ internal sealed class UnplannedRestore(Volume volume, Directory directories, Vol
         if (rest.IsEmpty)
         {
             files.RestoreAccess(view.PeekInode(Job.Directory), Job.Live);
-            Job.Stage = client.IsOk ? RestoreStage.Pruning : Job.Stage;
+            if (client.IsOk)
+            {
+                Job.Stage = RestoreStage.Pruning;
+            }
             return;
         }
         byte[] name = rest[..(rest.IndexOf((byte)'/') is >= 0 and var slash ? slash : rest.Length)].ToArray();
@@ -100,7 +103,10 @@ internal sealed class UnplannedRestore(Volume volume, Directory directories, Vol
         ref readonly Inode source = ref view.PeekInode(entry.Inode);
         FileHandle live = directories.HandleOf(Job.Live, entry.Name);
         FileHandle linked = source.IsDirectory ? default : Job.Inodes.Get<RestoredInode>(volume, entry.Inode).Live;
-        linked = volume.IsLive(linked) && MayLink(linked, live) ? linked : default;
+        if (!volume.IsLive(linked) || !MayLink(linked, live))
+        {
+            linked = default;
+        }
         if (live != default && (linked != default ? live != linked : !CanKeep(entry.Inode, live)))
         {
             remover.Remove(Job.Live, entry.Name, live, IsAbovePath);
@@ -237,7 +243,10 @@ internal sealed class UnplannedRestore(Volume volume, Directory directories, Vol
         ref readonly Inode source = ref view.PeekInode(entry.Inode);
         UnprotectDirectory();
         client.Create(Job.Live, entry.Name, source, files.TargetOf(source));
-        Job.Created = client.IsOk ? directories.HandleOf(Job.Live, entry.Name) : Job.Created;
+        if (client.IsOk)
+        {
+            Job.Created = directories.HandleOf(Job.Live, entry.Name);
+        }
     }
 
     /// <summary>Not a directory above the path, which would not get its flags back.</summary>

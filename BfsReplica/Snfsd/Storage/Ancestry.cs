@@ -19,7 +19,8 @@ internal static class Ancestry
         for (uint at = directory; at != ancestor; at = volume.GetInode(at).Parent)
         {
             // A state that an attacker left may contain a cycle.
-            BfsAssert.That(steps++ <= volume.Super.InodeCount);
+            BfsAssert.That(steps <= volume.Super.InodeCount);
+            steps++;
             if (at == FileHandle.Root.Inode || at == top.Parent)
             {
                 return false;

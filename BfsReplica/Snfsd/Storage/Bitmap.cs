@@ -44,7 +44,10 @@ internal sealed class Bitmap(StateRegion region, VolumeLayout layout, Part part)
     public long FindFree(long first, long hint, long end)
     {
         long bit = Find(hint, end, used: false);
-        bit = bit < end ? bit : Find(first, end, used: false);
+        if (bit >= end)
+        {
+            bit = Find(first, end, used: false);
+        }
         BfsCore.BfsAssert.That(bit < end);
         return bit;
     }

@@ -65,12 +65,18 @@ internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
                 if (block == 0)
                 {
                     // A missing indirect block comes with the first block below it.
-                    missing += i == first || within % SpanOf(level) == 0 ? 1 : 0;
+                    if (i == first || within % SpanOf(level) == 0)
+                    {
+                        missing++;
+                    }
                     continue;
                 }
                 block = Get(Pointers(block), SlotOf(within, level));
             }
-            missing += block == 0 ? 1 : 0;
+            if (block == 0)
+            {
+                missing++;
+            }
         }
         return missing;
     }
@@ -167,7 +173,10 @@ internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
             block = Get(Pointers(parent), slot);
         }
         long next = volume.AllocateBulkBlock(reach, replaced: block);
-        inode.Blocks += block == 0 ? 1u : 0;
+        if (block == 0)
+        {
+            inode.Blocks++;
+        }
         Set(parent == 0 ? inode.Map : ChangePointers(parent), slot, next);
         return next;
     }

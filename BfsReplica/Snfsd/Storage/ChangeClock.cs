@@ -39,10 +39,14 @@ internal struct ChangeClock
     /// <summary>
     /// The shift for the next change: more if the clock has stepped back, none once it has passed all change times.
     /// </summary>
-    public readonly long ShiftFor(long clockNanos, long lastChangeNanos) =>
-        clockNanos > lastChangeNanos ? 0
-        : clockNanos + ShiftNanos < lastChangeNanos - MinStepNanos ? lastChangeNanos + 1 - clockNanos
-        : ShiftNanos;
+    public readonly long ShiftFor(long clockNanos, long lastChangeNanos)
+    {
+        if (clockNanos > lastChangeNanos)
+        {
+            return 0;
+        }
+        return clockNanos + ShiftNanos < lastChangeNanos - MinStepNanos ? lastChangeNanos + 1 - clockNanos : ShiftNanos;
+    }
 
     /// <summary>Change times from this one on have another shift.</summary>
     public void BeginPeriod(long fromNanos, long shiftNanos)

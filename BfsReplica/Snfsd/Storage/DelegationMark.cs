@@ -64,8 +64,9 @@ internal readonly record struct DelegationMark(uint Bits)
     {
         bool isContended = (Bits & SwitchedBit) != 0
             && PauseLeftNanos(nowNanos) is > -ContentionNanos and <= 2 * ContentionNanos;
-        return new DelegationMark(SwitchedBit | (isContended ? PausedUntil(nowNanos + ContentionNanos)
-            : IsPaused(nowNanos) ? this : PausedUntil(nowNanos - (1L << TickShift))).Bits);
+        DelegationMark uncontended = IsPaused(nowNanos) ? this : PausedUntil(nowNanos - (1L << TickShift));
+        DelegationMark next = isContended ? PausedUntil(nowNanos + ContentionNanos) : uncontended;
+        return new DelegationMark(SwitchedBit | next.Bits);
     }
 
     private static DelegationMark PausedUntil(long nanos) =>

@@ -166,7 +166,8 @@ internal sealed class Directory(Volume volume)
 
     private static void InsertInto(Span<byte> leaf, ulong key, ReadOnlySpan<byte> name, uint inode, ref Inode directory)
     {
-        BfsCore.BfsAssert.That(!Leaf.Find(leaf, key, name, out int at));
+        bool exists = Leaf.Find(leaf, key, name, out int at);
+        BfsCore.BfsAssert.That(!exists);
         Leaf.Insert(leaf, at, key, inode, name);
         directory.Entries++;
     }
@@ -291,7 +292,8 @@ internal sealed class Directory(Volume volume)
     {
         ulong key = NameHash.KeyOf(name);
         Span<byte> leaf = ChangeLeafFor(ref directory, key);
-        BfsCore.BfsAssert.That(Leaf.Find(leaf, key, name, out int at));
+        bool exists = Leaf.Find(leaf, key, name, out int at);
+        BfsCore.BfsAssert.That(exists);
         Leaf.SetInode(leaf, at, inode);
     }
 
@@ -305,7 +307,8 @@ internal sealed class Directory(Volume volume)
     {
         ulong key = NameHash.KeyOf(name);
         Span<byte> leaf = ChangeLeafFor(ref directory, key);
-        BfsCore.BfsAssert.That(Leaf.Find(leaf, key, name, out int at));
+        bool exists = Leaf.Find(leaf, key, name, out int at);
+        BfsCore.BfsAssert.That(exists);
         Leaf.Remove(leaf, at);
         directory.Entries--;
         if (directory.Entries == 0)

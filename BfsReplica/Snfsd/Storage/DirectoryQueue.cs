@@ -35,7 +35,10 @@ internal sealed class DirectoryQueue(Volume volume)
         (uint previous, uint next) = (inode.QueuePrevious, inode.QueueNext);
         (previous == 0 ? ref queue.First : ref volume.ChangeBookkeeping(previous).QueueNext) = next;
         (next == 0 ? ref queue.Last : ref volume.ChangeBookkeeping(next).QueuePrevious) = previous;
-        queue.NextKey = previous == 0 ? 0 : queue.NextKey;
+        if (previous == 0)
+        {
+            queue.NextKey = 0;
+        }
         inode.Flags &= ~InodeFlags.Queued;
         (inode.QueuePrevious, inode.QueueNext) = (0, 0);
     }

@@ -211,8 +211,9 @@ internal struct Inode
     public readonly bool HasAllNamesInOneDirectory => FirstParent != 0 && FirstParent == SecondParent;
 
     /// <summary>Of a file that has a name: one may be in a directory that is no recorded parent.</summary>
-    public readonly bool HasUnrecordedNames =>
-        !HasAllNamesInOneDirectory && Nlink > (FirstParent == 0 ? 0 : SecondParent == 0 ? 1 : 2);
+    public readonly bool HasUnrecordedNames => !HasAllNamesInOneDirectory && Nlink > RecordedParents;
+
+    private readonly int RecordedParents => (FirstParent, SecondParent) switch { (0, _) => 0, (_, 0) => 1, _ => 2 };
 
     /// <summary>Of an allocated inode: it was reserved with a delegation, and is not a file yet.</summary>
     public readonly bool IsReserved => Nlink == 0 && CtimeNanos == 0;

@@ -49,7 +49,10 @@ internal sealed class SharedPages(Volume volume, VersionTable versions, Snapshot
         ref Snapshot owner = ref catalog.Change(place);
         ref PageVersion entry = ref versions.Change(page);
         (entry.NextDead, owner.FirstDead) = (owner.FirstDead, page);
-        owner.Exclusive += entry.ContentBirth >= olderBefore ? 1 : 0;
+        if (entry.ContentBirth >= olderBefore)
+        {
+            owner.Exclusive++;
+        }
     }
 
     /// <summary>Frees a block that has left its dead list, as no snapshot contains it any more.</summary>

@@ -135,7 +135,10 @@ internal sealed class Volume
             uint added = _layout.InodeCount - super.InodeCount;
             (super.InodeCount, super.InodesFree) = (super.InodeCount + added, super.InodesFree + added);
             // They count as scanned for every quota.
-            super.Counted += super.ToCount != 0 ? added : 0;
+            if (super.ToCount != 0)
+            {
+                super.Counted += added;
+            }
         }
     }
 

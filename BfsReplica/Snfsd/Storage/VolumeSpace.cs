@@ -23,9 +23,10 @@ internal sealed class VolumeSpace(Volume volume)
     /// Blocks that the holder of the delegation may rely on: none if directories could run out of space, and a third
     /// if there are snapshots, as no holder predicts the copies.
     /// </summary>
-    public long BlocksPromised =>
-        Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0
-        : volume.HasSnapshots ? BlocksAvailable / 3 : BlocksAvailable;
+    public long BlocksPromised => Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2
+        ? 0 : BlocksAvailable / BlocksPerPromised;
+
+    private int BlocksPerPromised => volume.HasSnapshots ? 3 : 1;
 
     /// <summary>Free blocks that are kept for the rest of the <see cref="VersionTable"/>.</summary>
     public long BlocksForVersions =>

@@ -126,7 +126,10 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
         }
         BfsCore.BfsAssert.That(bit < lapEnd);
         bitmap.Set(bit, used: true);
-        Allocated += isExchange ? 0 : 1;
+        if (!isExchange)
+        {
+            Allocated++;
+        }
         ref Superblock super = ref volume.ChangeSuper();
         super.SetZone(index, zone with { Free = zone.Free - 1 });
         super.Bulk[index] = new BulkCursor((uint)(bit + 1 - first), (uint)(lapEnd - first));

@@ -113,7 +113,10 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
 
     public void UseSecret(bool chosenHere, ulong counter, ReadOnlySpan<byte> secret, long nowMicros)
     {
-        _heardMicros = _heardMicros == 0 ? nowMicros : _heardMicros;
+        if (_heardMicros == 0)
+        {
+            _heardMicros = nowMicros;
+        }
         // A replica's key is for messages to that replica; a client's secret serves both directions.
         bool both = !AreReplicas(self, peer);
         if (both)

@@ -269,7 +269,10 @@ internal sealed class Channels : IDisposable
             // It has moved to another network.
             (peer.LastSource, peer.Channel.Address) = (source, addresses.Decode(source));
             // The engine knows replicas by the addresses of the cluster file, and answers clients where they are.
-            peer.Channel.Source = IsClient(peer.Channel.Peer) ? source : peer.Channel.Source;
+            if (IsClient(peer.Channel.Peer))
+            {
+                peer.Channel.Source = source;
+            }
             if (!IsClient(peer.Channel.Peer) && peer.Channel.Address is { } address)
             {
                 HeardAt?.Invoke(peer.Channel.Peer, address);
@@ -353,7 +356,10 @@ internal sealed class Channels : IDisposable
                 if (peer is not null)
                 {
                     next = Math.Min(next, peer.Channel.NextDeadlineMicros);
-                    next = peer.NeedsProbe ? Math.Min(next, peer.ProbeMicros) : next;
+                    if (peer.NeedsProbe)
+                    {
+                        next = Math.Min(next, peer.ProbeMicros);
+                    }
                 }
             }
             return next;

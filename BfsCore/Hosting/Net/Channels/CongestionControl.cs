@@ -103,12 +103,18 @@ internal sealed class CongestionControl
     public void OnSent(int bytes, long nowMicros)
     {
         _creditBytes -= bytes;
-        DeliveredMicros = DeliveredMicros == 0 ? nowMicros : DeliveredMicros;
+        if (DeliveredMicros == 0)
+        {
+            DeliveredMicros = nowMicros;
+        }
         if (++_sampleSent == LossSample)
         {
             _burstPackets = _sampleLost > LossSample / 8 ? Math.Max(MinReceiveWindow, _burstPackets * 3 / 4)
                 : Math.Min(_receiveWindow, _burstPackets + 4);
-            _rate = _sampleLost > LossSample / 8 ? _rate * 3 / 4 : _rate;
+            if (_sampleLost > LossSample / 8)
+            {
+                _rate = _rate * 3 / 4;
+            }
             (_sampleSent, _sampleLost) = (0, 0);
         }
     }

@@ -43,7 +43,10 @@ internal sealed class DelayWindow
         if (delay < TargetMicros / 2)
         {
             // Slow start, while the window is in use.
-            Bytes += 2 * roundBytes >= Bytes ? ackedBytes : 0;
+            if (2 * roundBytes >= Bytes)
+            {
+                Bytes += ackedBytes;
+            }
             _queueingUntilMicros = 0;
         }
         else

@@ -48,7 +48,15 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
         var tag = (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
         bool urgent = tag != MessageTag.Request && message.Length <= Bundle.MaxMessageBytes;
         Queue<PacketBody> queue = urgent ? _urgent : _bulk;
-        ulong name = message.Length > MaxWholeBytes ? NameOfLarge(message, tag) : congested ? Hash(0, message) : 0;
+        ulong name = 0;
+        if (message.Length > MaxWholeBytes)
+        {
+            name = NameOfLarge(message, tag);
+        }
+        else if (congested)
+        {
+            name = Hash(0, message);
+        }
         if (queue.Count * (long)PathMtu.BaseBytes > (urgent ? MaxUrgentBytes : MaxBulkBytes)
             || (name != 0 && _named.ContainsKey(name)))
         {
@@ -145,8 +153,14 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
         {
             return false;
         }
-        _lastUrgent = body == _lastUrgent ? null : _lastUrgent;
-        _lastBulk = body == _lastBulk ? null : _lastBulk;
+        if (body == _lastUrgent)
+        {
+            _lastUrgent = null;
+        }
+        if (body == _lastBulk)
+        {
+            _lastBulk = null;
+        }
         if (body.FreeBytes(mtu.PacketBytes) < 0)
         {
             Split(body);
@@ -160,7 +174,8 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     private void Split(PacketBody body)
     {
         ReadOnlySpan<byte> fragment = body.Bytes.AsSpan(PacketBody.Start..body.End);
-        BfsAssert.That(Fragment.TryParse(fragment, out uint number, out int totalBytes, out int offset));
+        bool isFragment = Fragment.TryParse(fragment, out uint number, out int totalBytes, out int offset);
+        BfsAssert.That(isFragment);
         int kept = (fragment.Length - Fragment.HeaderBytes) / 2;
         PacketBody rest = NewFragment(number, totalBytes, offset + kept, fragment[(Fragment.HeaderBytes + kept)..]);
         body.End = PacketBody.Start + Fragment.HeaderBytes + kept;

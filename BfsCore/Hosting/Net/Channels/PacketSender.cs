@@ -151,7 +151,10 @@ internal sealed class PacketSender
     /// <summary>The number for a packet that is not acknowledged: a bare acknowledgment.</summary>
     public long SendUntracked()
     {
-        _oldest += _oldest == Next ? 1 : 0;
+        if (_oldest == Next)
+        {
+            _oldest++;
+        }
         return Next++;
     }
 

@@ -95,7 +95,10 @@ internal sealed class ReceivedNumbers(ulong incarnation)
         long from = Latest - 1 - (word * 64L);
         for (int i = 0; i < 64 && from - i >= 0; i++)
         {
-            bits |= IsSeen(from - i) ? 1UL << i : 0;
+            if (IsSeen(from - i))
+            {
+                bits |= 1UL << i;
+            }
         }
         return bits;
     }

@@ -23,9 +23,14 @@ internal sealed class RequestsInTransit
     }
 
     /// <summary>See <see cref="ILinkMonitor.MicrosSinceDelivery"/>.</summary>
-    public long MicrosSinceDelivery(int slot, long nowMicros) =>
-        !_slots.TryGetValue(slot, out (int Packets, long DeliveredMicros) state) ? long.MaxValue
-        : state.Packets > 0 ? 0 : Math.Max(1, nowMicros - state.DeliveredMicros);
+    public long MicrosSinceDelivery(int slot, long nowMicros)
+    {
+        if (!_slots.TryGetValue(slot, out (int Packets, long DeliveredMicros) state))
+        {
+            return long.MaxValue;
+        }
+        return state.Packets > 0 ? 0 : Math.Max(1, nowMicros - state.DeliveredMicros);
+    }
 
     public void Clear()
     {

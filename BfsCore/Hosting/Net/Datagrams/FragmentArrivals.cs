@@ -39,7 +39,10 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
             _transferMicros = Math.Max(1, _transferMicros + ((sample - _transferMicros) / Smoothing));
             _samples = Math.Min(_samples + 1, FragmentsPerTransfer);
         }
-        _samples = nowMicros - _lastMicros > ExpiryMicros ? 0 : _samples;
+        if (nowMicros - _lastMicros > ExpiryMicros)
+        {
+            _samples = 0;
+        }
         _lastMicros = nowMicros;
     }
 }

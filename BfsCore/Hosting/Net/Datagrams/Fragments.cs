@@ -94,7 +94,10 @@ internal sealed class Reassembler(int maxUnfinished = 16)
             int count = 0;
             for (int j = i; j < _unfinished.Count; j++)
             {
-                count += _unfinished[j].Source == _unfinished[i].Source ? 1 : 0;
+                if (_unfinished[j].Source == _unfinished[i].Source)
+                {
+                    count++;
+                }
             }
             if (count > most)
             {

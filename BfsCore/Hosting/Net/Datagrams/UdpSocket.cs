@@ -145,8 +145,8 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
         bool isV6 = to.Family == AddressFamily.InterNetworkV6
             && !((IPEndPoint)LocalEndPoint.Create(to)).Address.IsIPv4MappedToIPv6;
         int level = isV6 ? IpV6Level : IpLevel;
-        (int option, int value) = OperatingSystem.IsWindows() ? (WindowsDontFragment, 1)
-            : isV6 ? (LinuxV6DontFragment, 1) : (LinuxMtuDiscover, LinuxAlwaysDiscover);
+        (int, int) onLinux = isV6 ? (LinuxV6DontFragment, 1) : (LinuxMtuDiscover, LinuxAlwaysDiscover);
+        (int option, int value) = OperatingSystem.IsWindows() ? (WindowsDontFragment, 1) : onLinux;
         Span<byte> before = stackalloc byte[sizeof(int)];
         try
         {

@@ -143,8 +143,11 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         {
             Dial(nowMicros);
         }
-        return Connection is null ? _dialMicros
-            : Connection.HasUnhandled || !Connection.WasOpen ? nowMicros + PollMicros : long.MaxValue;
+        if (Connection is null)
+        {
+            return _dialMicros;
+        }
+        return Connection.HasUnhandled || !Connection.WasOpen ? nowMicros + PollMicros : long.MaxValue;
     }
 
     /// <summary>Ends the stream for good, and drops what waits for it.</summary>
@@ -177,7 +180,10 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         {
             // A stream that is cut soon after it has opened is not tried ten times a second.
             bool lasted = connection.WasOpen && nowMicros - _connectedMicros > MaxDialMicros;
-            _dialDelayMicros = lasted ? 0 : _dialDelayMicros;
+            if (lasted)
+            {
+                _dialDelayMicros = 0;
+            }
             _dialMicros = NextDial(nowMicros + FirstDialMicros);
         }
     }
@@ -195,7 +201,10 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         {
             return;
         }
-        address = address.Address.IsIPv4MappedToIPv6 ? new(address.Address.MapToIPv4(), address.Port) : address;
+        if (address.Address.IsIPv4MappedToIPv6)
+        {
+            address = new(address.Address.MapToIPv4(), address.Port);
+        }
         try
         {
             Start(new RecordSocket(address.AddressFamily, keys), address, nowMicros);

@@ -69,8 +69,10 @@ internal sealed class Streams : IDisposable
             int count = _isClient ? 0 : 1;
             for (int i = 0; i < _config.N; i++)
             {
-                count += _byPlace[i] is { } peer && peer.IsUsable(now) && (_onOneMachine || peer.Connection!.IsProven)
-                    ? 1 : 0;
+                if (_byPlace[i] is { } peer && peer.IsUsable(now) && (_onOneMachine || peer.Connection!.IsProven))
+                {
+                    count++;
+                }
             }
             return count >= _config.Quorum;
         }
@@ -140,7 +142,10 @@ internal sealed class Streams : IDisposable
         {
             return false;
         }
-        NextDeadlineMicros = connection.HasUnhandled ? NextDeadlineMicros : 0;
+        if (!connection.HasUnhandled)
+        {
+            NextDeadlineMicros = 0;
+        }
         peer.Send(copy ??= PooledMessage.CopyOf(message));
         _unflushed.Add(connection);
         return true;
