@@ -46,5 +46,5 @@ public sealed class ByteSizeTests
     [InlineData("9223372036854775808")]
     [InlineData("9007199254740992K")]
     [InlineData("16777216T")]
-    public void Anything_else_is_none(string text) => Assert.Null(ByteSize.Parse(text));
+    public void Other_texts_are_not_valid_sizes(string text) => Assert.Null(ByteSize.Parse(text));
 }

@@ -14,7 +14,7 @@ public sealed class InstalledCommandTests : IDisposable
     [InlineData("mount.bfs", "bfs:/srv/b /mnt -o rw", "mount-helper bfs:/srv/b /mnt -o rw")]
     [InlineData("mount.fuse.bfs", "bfs:/srv/b /mnt -o remount", "mount-helper bfs:/srv/b /mnt -o remount")]
     [InlineData("umount.fuse.bfs", "/mnt -l", "umount-helper /mnt -l")]
-    public void Its_name_says_what_it_does(string name, string arguments, string command)
+    public void The_command_s_name_selects_its_function(string name, string arguments, string command)
     {
         // The runtime is beside the script, whatever leads there; mount(8) may give no environment.
         string installed = _temp.File("lib dir");

@@ -15,7 +15,7 @@ public class RemountingTests
     [InlineData("rw,nodev,xattr," + OfTable, "suid")]
     [InlineData("_netdev," + MountedWith + ",remount,ro", "ro,dev")]
     [InlineData("remount", "dev")]
-    public void The_kernel_gets_those_that_it_sees_to(string words, string result)
+    public void A_remount_passes_the_kernel_its_own_options(string words, string result)
     {
         Assert.True(MountOptions.TryParse(MountedWith + "," + result, out MountOptions expected, out _));
         Assert.Equal(expected, Remounting.Change(MountedWith, "rw,nosuid,relatime", words));
@@ -26,7 +26,7 @@ public class RemountingTests
     [InlineData("hard")]
     [InlineData("timeo=60")]
     [InlineData("readahead=4")]
-    public void What_the_relay_sees_to_stays(string word)
+    public void A_remount_cannot_change_the_relay_s_options(string word)
     {
         CommandException refused = Assert.Throws<CommandException>(() =>
             Remounting.Change(MountedWith, "rw", $"rw,{OfTable},{word}"));

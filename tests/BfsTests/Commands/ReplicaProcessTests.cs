@@ -42,7 +42,7 @@ public sealed class ReplicaProcessTests
     /// Not while something is executed, once when nothing has been for two seconds, and not again for the same.
     /// </summary>
     [Fact]
-    public void It_is_time_to_save_when_nothing_more_is_executed()
+    public void A_save_is_due_when_the_replica_is_idle()
     {
         var quiet = new IdleDetector();
         quiet.Saved(100);

@@ -19,7 +19,7 @@ public sealed class StatusTextTests
     [InlineData(160, "address", "")]
     [InlineData(90, "stable", "address")]
     [InlineData(60, "executed", "stable")]
-    public void In_a_narrow_terminal_what_matters_least_is_left_out(int width, string shown, string leftOut)
+    public void A_narrow_terminal_loses_the_least_important_columns(int width, string shown, string leftOut)
     {
         var answer = new MonitorAnswer
         {

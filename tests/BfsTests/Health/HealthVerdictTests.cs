@@ -159,7 +159,7 @@ public sealed class HealthVerdictTests
     }
 
     [Fact]
-    public void A_restart_for_a_recovery_is_no_warning_on_the_word_of_two()
+    public void A_restart_for_a_recovery_is_no_warning_if_two_replicas_report_it()
     {
         var cluster = new ModelCluster();
         int[] witnesses = [0, 3];

@@ -117,8 +117,13 @@ public sealed class RestartNoticeTests
     {
         public byte[] ToFirst { get; private set; } = [];
 
-        public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
-            ToFirst = to.Value == 0 ? message.ToArray() : ToFirst;
+        public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
+        {
+            if (to.Value == 0)
+            {
+                ToFirst = message.ToArray();
+            }
+        }
 
         public void MulticastToReplicas(ReadOnlySpan<byte> message) => throw new NotSupportedException();
 

@@ -71,7 +71,12 @@ public sealed class BulkMessageTests
     {
         public byte[]? Large { get; private set; }
 
-        public void Receive(ReadOnlySpan<byte> message, SourceAddress source) =>
-            Large = message.Length > UdpSocket.MaxDatagramBytes ? message.ToArray() : Large;
+        public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
+        {
+            if (message.Length > UdpSocket.MaxDatagramBytes)
+            {
+                Large = message.ToArray();
+            }
+        }
     }
 }

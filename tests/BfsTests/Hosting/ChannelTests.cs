@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
@@ -18,6 +19,7 @@ public sealed class ChannelTests
         private readonly Socket _beforeA = NewSocket();
         private readonly Socket _beforeB = NewSocket();
         private readonly Random _random = new(1);
+        private readonly byte[] _datagram = new byte[65_536];
         private readonly int _portA = LoopbackPeers.FreePort();
         private readonly int _portB = LoopbackPeers.FreePort();
 
@@ -59,6 +61,7 @@ public sealed class ChannelTests
             {
                 A.Flush();
                 B.Flush();
+                Socket.Select(new List<Socket> { _beforeA, _beforeB }, null, null, microSeconds: 1_000);
                 Pass(_beforeB, _beforeA, _portB);
                 Pass(_beforeA, _beforeB, _portA);
                 A.Receive(new Inbox(AtA));
@@ -68,14 +71,13 @@ public sealed class ChannelTests
 
         private void Pass(Socket from, Socket by, int port)
         {
-            byte[] datagram = new byte[65_536];
             while (from.Poll(0, SelectMode.SelectRead))
             {
-                int length = from.Receive(datagram);
-                Seen.Add(datagram[..length]);
+                int length = from.Receive(_datagram);
+                Seen.Add(_datagram[..length]);
                 if (_random.NextDouble() >= Loss)
                 {
-                    by.SendTo(datagram.AsSpan(0, length), new IPEndPoint(IPAddress.Loopback, port));
+                    by.SendTo(_datagram.AsSpan(0, length), new IPEndPoint(IPAddress.Loopback, port));
                 }
             }
         }
@@ -120,7 +122,7 @@ public sealed class ChannelTests
     [InlineData(0.01, Encryption.Auto)]
     [InlineData(0.2, Encryption.Always)]
     [InlineData(0.2, Encryption.Never)]
-    public void Messages_of_every_size_arrive_whatever_gets_lost(double loss, Encryption encryption)
+    public void Messages_of_every_size_arrive_despite_loss(double loss, Encryption encryption)
     {
         using var pair = new Pair(encryption) { Loss = loss };
         int[] sizes = [64, 96, 1_200, 1_300, 1_301, 2_048, 2_049, 9_000, 62_000, 300_000];
@@ -131,7 +133,8 @@ public sealed class ChannelTests
         }
         pair.Run(() => pair.AtB.Count >= sent.Length
             && pair.AtB.Select(m => Convert.ToHexString(m[^16..])).Distinct().Count() == sent.Length);
-        Assert.Equal(sent.Select(Convert.ToHexString).Order(), pair.AtB.Select(Convert.ToHexString).Distinct().Order());
+        static string Hash(byte[] message) => Convert.ToHexString(SHA256.HashData(message));
+        Assert.Equal(sent.Select(Hash).Order(), pair.AtB.Select(Hash).Distinct().Order());
         Assert.True(loss == 0 || pair.A.Links[1].SentAgain > 0);
         Assert.All(pair.Seen, datagram => Assert.True(datagram.Length <= 1_400));
         Assert.Equal(encryption == Encryption.Never, pair.Seen.Exists(datagram => sent.Any(message =>
@@ -139,7 +142,7 @@ public sealed class ChannelTests
     }
 
     [Fact]
-    public void Keys_may_change_while_messages_are_under_way()
+    public void Keys_may_change_while_messages_are_in_flight()
     {
         using var pair = new Pair { Loss = 0.05 };
         for (int i = 0; i < 50; i++)
@@ -155,7 +158,7 @@ public sealed class ChannelTests
 
     /// <summary>A party of an earlier version, which knows no sealed packets.</summary>
     [Fact]
-    public void Who_speaks_in_plain_is_answered_in_plain()
+    public void A_peer_that_sends_plaintext_is_answered_in_plaintext()
     {
         using var pair = new Pair(Encryption.Auto, isOldB: true);
         pair.A.SendToReplica(new ReplicaId(1), Message(64, 1));
@@ -170,7 +173,7 @@ public sealed class ChannelTests
     [Theory]
     [InlineData(Encryption.Always)]
     [InlineData(Encryption.Never)]
-    public void What_is_repeated_or_changed_is_dropped(Encryption encryption)
+    public void Replayed_or_modified_packets_are_dropped(Encryption encryption)
     {
         using var pair = new Pair(encryption);
         pair.A.SendToReplica(new ReplicaId(1), Message(500, 1));

@@ -33,7 +33,7 @@ public sealed class CongestionControlTests
 
     /// <summary>A machine that is busy answers late once in a while.</summary>
     [Fact]
-    public void Nor_does_a_peer_that_is_late_now_and_then()
+    public void A_peer_that_is_sometimes_late_does_not_pass_for_a_longer_path()
     {
         long before = _congestion.WindowBytes;
         for (int i = 0; i < 20; i++)

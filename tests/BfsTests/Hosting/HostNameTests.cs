@@ -107,7 +107,7 @@ public sealed class HostNameTests : IDisposable
 
     /// <summary>A replica that started without channels would not understand those that use them.</summary>
     [Fact]
-    public async Task Whether_there_are_channels_does_not_depend_on_the_resolver()
+    public async Task The_use_of_channels_does_not_depend_on_the_resolver()
     {
         bool returned = false;
         _peers.Config = _peers.Config with { Encryption = Encryption.Auto };

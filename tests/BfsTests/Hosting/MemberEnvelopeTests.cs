@@ -116,7 +116,10 @@ public sealed class MemberEnvelopeTests : IDisposable
 
         public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
         {
-            Members += MemberMessage.TryParse(message, out _) ? 1 : 0;
+            if (MemberMessage.TryParse(message, out _))
+            {
+                Members++;
+            }
             if (MemberQuery.TryParse(message, out _))
             {
                 transport.Answer(source, Member());

@@ -89,7 +89,7 @@ public sealed class MembershipClientTests : IDisposable
     }
 
     [Fact]
-    public async Task Two_replicas_that_know_no_changes_do()
+    public async Task Two_replicas_that_know_no_changes_block_a_change()
     {
         _replicas[2].KnowsMembers = _replicas[3].KnowsMembers = false;
         var error = await Assert.ThrowsAsync<MembershipException>(() => RevokeAsync(TimeSpan.FromSeconds(60)));

@@ -94,7 +94,7 @@ public sealed class PathTests : IDisposable
 
     /// <summary>The timeout has been learned on a fast link, and is far too short.</summary>
     [Fact]
-    public void What_waits_in_a_deep_buffer_is_not_sent_again()
+    public void Packets_in_a_deep_buffer_are_not_retransmitted()
     {
         Send(10);
         Pass(500_000);

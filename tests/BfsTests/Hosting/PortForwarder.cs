@@ -45,8 +45,9 @@ internal sealed class PortForwarder : IDisposable
                 {
                     continue;
                 }
-                _ = _public.TryGetValue(socket, out IPEndPoint? inside) ? Mapping(socket, from).SendTo(datagram, inside)
-                    : _mappings[socket].Public.SendTo(datagram, _mappings[socket].Caller);
+                (Socket by, EndPoint to) = _public.TryGetValue(socket, out IPEndPoint? inside)
+                    ? (Mapping(socket, from), inside) : _mappings[socket];
+                by.SendTo(datagram, to);
             }
         }
     }

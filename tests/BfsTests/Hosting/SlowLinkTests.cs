@@ -80,7 +80,10 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         (operation[0], operation[1], operation[2]) =
             (resultBytes > 0 ? (byte)'r' : (byte)'a', (byte)resultBytes, (byte)(resultBytes >> 8));
         bool taken = Client.TryInvoke(operation, readOnly: resultBytes > 0, _invoked);
-        _invoked += taken ? 1 : 0;
+        if (taken)
+        {
+            _invoked++;
+        }
         return taken;
     }
 
@@ -187,7 +190,10 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         _cluster.Filter = (to, from, m) =>
         {
             bool isResult = from == 0 && m[0] == (byte)MessageTag.Reply && m.Length > RequestGate.BulkBytes;
-            withheld = isResult ? m : withheld;
+            if (isResult)
+            {
+                withheld = m;
+            }
             return !isResult && Route(to, from, m);
         };
         Steps(300);

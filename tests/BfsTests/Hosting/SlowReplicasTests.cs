@@ -186,7 +186,10 @@ public sealed class SlowReplicasTests : IDisposable
             {
                 OnMessage = message =>
                 {
-                    PassedOn += other._self < N && message.Length > Bytes ? 1 : 0;
+                    if (other._self < N && message.Length > Bytes)
+                    {
+                        PassedOn++;
+                    }
                     cluster.Inject(_self, other._self, message);
                 },
             };

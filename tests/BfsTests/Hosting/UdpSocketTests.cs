@@ -22,7 +22,7 @@ public sealed class UdpSocketTests
     [Theory]
     [InlineData("127.0.0.1")]
     [InlineData("::1")]
-    public void Datagrams_of_all_sizes_come_as_they_were_sent(string host)
+    public void Datagrams_of_all_sizes_arrive_unchanged(string host)
     {
         using UdpSocket from = new(new IPEndPoint(IPAddress.Parse(host), 0));
         using UdpSocket first = new(new IPEndPoint(IPAddress.Parse(host), 0));

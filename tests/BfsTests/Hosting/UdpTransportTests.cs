@@ -109,7 +109,7 @@ public sealed class UdpTransportTests
     /// whose batch was sent before.
     /// </summary>
     [Fact]
-    public void What_replicas_sent_before_a_large_request_is_read_before_it()
+    public void Messages_from_replicas_are_read_before_a_later_large_request()
     {
         ClusterConfig config = Config();
         using var a = UdpTransport.ForReplica(config, new ReplicaId(0));
@@ -153,7 +153,7 @@ public sealed class UdpTransportTests
     }
 
     [Fact]
-    public void What_one_wake_up_sends_to_one_receiver_is_one_datagram()
+    public void Messages_of_one_wake_up_to_one_receiver_share_a_datagram()
     {
         ClusterConfig config = Config();
         using var a = UdpTransport.ForReplica(config, new ReplicaId(0));
@@ -176,7 +176,7 @@ public sealed class UdpTransportTests
     [Theory]
     [InlineData("127.0.0.1")]
     [InlineData("::1")]
-    public void A_flood_leaves_what_replicas_send_alone(string host)
+    public void A_flood_does_not_displace_messages_from_replicas(string host)
     {
         ClusterConfig config = Config();
         config = config with { Replicas = [.. config.Replicas.Select(r => r with { Host = host })] };
@@ -203,7 +203,7 @@ public sealed class UdpTransportTests
     }
 
     [Fact]
-    public void Who_never_finishes_a_message_pushes_out_only_its_own()
+    public void Incomplete_fragments_evict_only_their_senders_messages()
     {
         byte[] part = new byte[Fragment.HeaderBytes + 1_000];
         var reassembler = new Reassembler();
@@ -252,7 +252,7 @@ public sealed class UdpTransportTests
     }
 
     [Fact]
-    public void Multicast_reaches_who_answers_probes_and_unicast_the_others()
+    public void Multicast_reaches_replicas_that_answer_probes_and_unicast_the_others()
     {
         ClusterConfig config = Config();
         ClusterConfig grouped = config with { MulticastGroup = $"239.77.1.1:{config.Replicas[0].Port + 1000}" };
@@ -274,7 +274,7 @@ public sealed class UdpTransportTests
     }
 
     [Fact]
-    public void A_group_that_is_none_is_said_clearly()
+    public void An_invalid_multicast_group_gets_a_clear_error()
     {
         ClusterConfig config = Config() with { MulticastGroup = "10.0.0.1:7777" };
         Assert.Contains("multicastGroup", config.FirstProblem(), StringComparison.Ordinal);
@@ -309,7 +309,7 @@ public sealed class UdpTransportTests
         for (int i = 0; i < 20_000; i++)
         {
             entropy.Fill(noise);
-            BitConverter.TryWriteBytes(noise, i % 3 == 0 ? (ushort)0x7fff : i % 3 == 1 ? (ushort)0x7ffe : (ushort)1);
+            BitConverter.TryWriteBytes(noise, (ushort)((i % 3) switch { 0 => 0x7fff, 1 => 0x7ffe, _ => 1 }));
             noise[3] = noise[2] = 0;
             noise[11] = noise[10] = noise[15] = noise[14] = 0;
             attacker.Send(noise.AsSpan(0, 1 + (noise[20] * 2)), config.Replicas[0].Port);
@@ -326,7 +326,7 @@ public sealed class UdpTransportTests
     }
 
     [Fact]
-    public void A_port_in_use_is_said_clearly()
+    public void A_port_in_use_gets_a_clear_error()
     {
         ClusterConfig config = Config();
         using var first = UdpTransport.ForReplica(config, new ReplicaId(2));

@@ -33,7 +33,10 @@ internal sealed class Founders : IDisposable
             },
             Signatures = signatures,
         };
-        Invitation = signatures > 0 ? Invitation : new Founding(Of("creator"), Invitation).WithCreatorAsAdministrator();
+        if (signatures <= 0)
+        {
+            Invitation = new Founding(Of("creator"), Invitation).WithCreatorAsAdministrator();
+        }
     }
 
     public FoundingInvitation Invitation { get; set; }

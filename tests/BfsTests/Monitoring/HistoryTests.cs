@@ -21,7 +21,7 @@ public sealed class HistoryTests
     }
 
     [Fact]
-    public void What_was_not_measured_is_a_gap()
+    public void A_missing_measurement_is_a_gap()
     {
         Add(10);
         Add(15, Samples.After(15).Without(0));

@@ -63,7 +63,7 @@ public sealed partial class MetricsTests
         .Replace("HOSTILE", @"<img src=x onerror=alert(1)>\""'\\\\012").ToString(), s_metrics.Split('\n'));
 
     [Fact]
-    public void What_is_not_known_is_left_out()
+    public void Unknown_values_are_left_out()
     {
         string[] lines = ClusterMetrics.Write(Samples.After(10).Without(0).Without(1).Without(2) with
         {

@@ -28,7 +28,7 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
     }
 
     [Fact]
-    public void A_torn_record_at_the_end_takes_nothing()
+    public void A_torn_record_at_the_end_loses_no_file()
     {
         string survivor = Survivor("true");
         RecordPlace last = Records(survivor)[^1];
@@ -129,7 +129,10 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
             replicas.CopySurvivor("end", Survivor);
             (SeqNum last, string other) = (Rescued.Check(Survivor).Seq!.Value, replicas.Home.Replica(new(0)));
             ClusterFixture.WaitFor(() => (Running = Rescued.Check(other)).Seq >= last);
-            Running = Running.Seq == last ? Running : Rescued.Check(other, last.Value);
+            if (Running.Seq != last)
+            {
+                Running = Rescued.Check(other, last.Value);
+            }
             await RunOnAloneAsync(replicas);
         }
 

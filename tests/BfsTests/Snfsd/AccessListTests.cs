@@ -68,7 +68,7 @@ public sealed class AccessListTests : IDisposable
     }
 
     [Fact]
-    public void They_say_who_may_do_what()
+    public void ACLs_grant_and_deny_access()
     {
         _volume.SetAttr(_file, SetAttrMask.Uid | SetAttrMask.Gid, uid: 500, gid: 50);
         Assert.Equal(Errno.Ok, Set(_file, Access, "u::7 u:1000:7 u:1001:0 g::4 g:60:2 g:70:1 m::6 o::1").Status);
@@ -83,7 +83,7 @@ public sealed class AccessListTests : IDisposable
     }
 
     [Fact]
-    public void Chmod_changes_the_most_that_a_list_grants()
+    public void Chmod_changes_the_mask_of_an_ACL()
     {
         Set(_file, Access, "u::6 u:1000:7 g::4 m::7 o::0");
         _volume.SetAttr(_file, SetAttrMask.Mode, mode: 0x165);
@@ -92,7 +92,7 @@ public sealed class AccessListTests : IDisposable
     }
 
     [Fact]
-    public void One_that_says_no_more_than_the_mode_becomes_the_mode()
+    public void A_minimal_ACL_becomes_the_mode()
     {
         long free = _volume.Service.Volume.Space.BlocksFree;
         Set(_file, Access, "u::6 u:1000:7 g::4 m::7 o::0");
@@ -104,7 +104,7 @@ public sealed class AccessListTests : IDisposable
     }
 
     [Fact]
-    public void What_is_made_in_a_directory_takes_its_default_list_and_not_the_umask()
+    public void New_files_inherit_the_default_ACL_instead_of_the_umask()
     {
         FileHandle directory = _volume.NewDirectory(Root, "directory");
         const string list = "u::7 u:1000:7 g::5 m::7 o::5";
@@ -128,7 +128,7 @@ public sealed class AccessListTests : IDisposable
     [InlineData(ModeBits.BlockDevice, false)]
     [InlineData(ModeBits.Fifo, true)]
     [InlineData(ModeBits.Socket, true)]
-    public void So_does_what_is_no_file_and_devices_since_version_4(uint type, bool alsoBefore)
+    public void Special_files_inherit_the_default_ACL_and_devices_since_version_4(uint type, bool alsoBefore)
     {
         FileHandle directory = _volume.NewDirectory(Root, "directory");
         Set(directory, Default, "u::7 u:1000:7 g::5 m::7 o::5");
@@ -149,11 +149,11 @@ public sealed class AccessListTests : IDisposable
     [InlineData("g::7 u::7 o::7")]
     [InlineData("u::7 u::7 g::7 o::7")]
     [InlineData("u::8 g::7 o::7")]
-    public void Lists_that_make_no_sense_are_refused(string list) =>
+    public void Invalid_ACLs_are_refused(string list) =>
         Assert.Equal(Errno.EINVAL, Set(_file, Access, list).Status);
 
     [Fact]
-    public void There_are_none_in_version_0_nor_default_ones_of_files()
+    public void Version_0_has_no_ACLs_and_files_have_no_default_ACL()
     {
         Assert.Equal(Errno.EACCES, Set(_file, Default, "u::7 g::7 o::7").Status);
         _volume.Version = 0;

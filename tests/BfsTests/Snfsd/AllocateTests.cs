@@ -31,7 +31,7 @@ public sealed class AllocateTests : IDisposable
     }
 
     [Fact]
-    public void What_has_room_can_be_written_on_a_full_drive()
+    public void Preallocated_blocks_can_be_written_on_a_full_drive()
     {
         Reply reply = Allocate(0, 100_000, AllocateChange.KeepSize);
         // An indirect block goes with them.

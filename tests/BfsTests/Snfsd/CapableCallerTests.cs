@@ -25,7 +25,7 @@ public sealed class CapableCallerTests
     }
 
     [Fact]
-    public void What_a_capable_caller_makes_is_its_own_and_what_is_protected_stays()
+    public void A_capable_caller_owns_its_new_files_and_cannot_change_protected_ones()
     {
         using var volume = new TestVolume();
         FileHandle file = volume.NewFile(Root, "file");
@@ -40,7 +40,7 @@ public sealed class CapableCallerTests
     [InlineData(true, new uint[0], 0)]
     [InlineData(false, new uint[] { 1000, 1001 }, 0)]
     [InlineData(false, new uint[] { 1000, 1001 }, 1002)]
-    public void They_reach_only_users_whom_the_client_may_act_as(bool rootSquash, uint[] allowed, uint beyond)
+    public void Capabilities_reach_only_users_whom_the_client_may_act_as(bool rootSquash, uint[] allowed, uint beyond)
     {
         using var volume = new TestVolume();
         FileHandle near = volume.NewFile(Root, "near", 0), far = volume.NewFile(Root, "far", 0);

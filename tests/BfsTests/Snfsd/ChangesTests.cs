@@ -73,7 +73,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void A_reserved_inode_becomes_whatever_is_made()
+    public void A_reserved_inode_can_become_any_type_of_file()
     {
         byte[] link = TestVolume.Operation(FileOp.Symlink, (ref WireWriter w) =>
         {
@@ -99,7 +99,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void A_file_is_made_of_nothing_but_a_reserved_inode()
+    public void A_file_in_a_batch_needs_a_reserved_inode()
     {
         FileHandle file = _volume.NewFile(Root, "file");
         FileHandle directory = _volume.NewDirectory(Root, "directory");
@@ -161,7 +161,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void Reserving_inodes_takes_no_time_from_changes_that_are_under_way()
+    public void Reserving_inodes_does_not_alter_the_times_of_changes_in_flight()
     {
         long now = _volume.NextTime;
         _volume.NextTime += Second;
@@ -170,7 +170,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void What_is_no_change_of_the_drive_has_no_place_among_changes()
+    public void A_batch_refuses_operations_that_are_not_changes()
     {
         foreach (FileOp op in new[] { FileOp.Lookup, FileOp.GetAttr, FileOp.Readlink, FileOp.Read, FileOp.Readdir,
             FileOp.Statfs, FileOp.Access,
@@ -184,7 +184,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void What_comes_before_its_turn_is_not_executed()
+    public void A_batch_that_arrives_before_its_turn_is_not_executed()
     {
         byte[] first = InTurn(0, Create("a")), second = InTurn(1, Create("b"));
         Assert.Equal(Errno.EAGAIN, _volume.Execute(second).Status);
@@ -218,7 +218,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void A_list_that_is_not_right_changes_nothing()
+    public void A_malformed_batch_changes_nothing()
     {
         var good = new Change(0, default, Create("f"));
         byte[] right = TestVolume.ChangesOperation(good, good);
@@ -259,7 +259,7 @@ public sealed class ChangesTests : IDisposable
     /// contradictions.
     /// </summary>
     [Fact]
-    public void Any_bytes_are_a_change()
+    public void Arbitrary_bytes_as_a_change_never_throw()
     {
         var entropy = new Replication.TestEntropy(31);
         byte[] operation = new byte[120];

@@ -21,7 +21,7 @@ public sealed class CopyTests : IDisposable
     [InlineData(1, 500)]
     [InlineData(2, 20_000)]
     [InlineData(3, 400_000)]
-    public void Files_hold_what_was_copied(ulong seed, int most)
+    public void A_copy_has_the_content_of_its_source(ulong seed, int most)
     {
         var random = new SimRandom(seed);
         FileHandle[] files = [_volume.NewFile(Root, "a"), _volume.NewFile(Root, "b")];
@@ -72,7 +72,7 @@ public sealed class CopyTests : IDisposable
     }
 
     [Fact]
-    public void Holes_stay_holes_and_a_full_drive_is_told_of_before_anything_changes()
+    public void Holes_stay_holes_and_a_full_drive_is_reported_before_anything_changes()
     {
         (FileHandle source, FileHandle target) = (_volume.NewFile(Root, "source"), _volume.NewFile(Root, "target"));
         _volume.Write(source, 300_000, [1]);

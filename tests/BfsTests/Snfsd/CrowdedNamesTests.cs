@@ -24,7 +24,7 @@ public sealed class CrowdedNamesTests : IDisposable
     public void Dispose() => _volume.Dispose();
 
     [Fact]
-    public void The_names_are_what_they_are_said_to_be()
+    public void The_test_s_names_have_the_intended_hash_prefixes()
     {
         Assert.All(s_long, n => Assert.Equal(0x9d375eUL, KeyOf(n) >> 38));
         Assert.Equal(Enumerable.Range(0, 20),
@@ -34,7 +34,7 @@ public sealed class CrowdedNamesTests : IDisposable
     }
 
     [Fact]
-    public void Names_that_part_late_take_few_blocks()
+    public void Names_whose_hashes_diverge_late_take_few_blocks()
     {
         FileHandle directory = _volume.NewDirectory(FileHandle.Root, "d");
         ulong before = _volume.Free().BlocksFree;
@@ -45,7 +45,7 @@ public sealed class CrowdedNamesTests : IDisposable
 
     /// <summary>Each short name leaves the leaf alone, and makes too little room.</summary>
     [Fact]
-    public void Names_that_leave_one_by_one_take_no_more_than_was_asked_for()
+    public void Names_whose_hashes_diverge_one_by_one_take_no_more_blocks_than_were_checked()
     {
         FileHandle directory = _volume.NewDirectory(FileHandle.Root, "d");
         string[] names = [.. s_long[..14], .. s_short];
@@ -57,7 +57,7 @@ public sealed class CrowdedNamesTests : IDisposable
     }
 
     [Fact]
-    public void On_a_drive_that_is_nearly_full_they_are_refused_or_made()
+    public void Crowded_names_are_refused_or_created_on_a_nearly_full_drive()
     {
         FileHandle directory = _volume.NewDirectory(FileHandle.Root, "d");
         string[] names = [.. s_long[..14], .. s_short];

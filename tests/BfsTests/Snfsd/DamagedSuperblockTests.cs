@@ -14,18 +14,18 @@ public sealed class DamagedSuperblockTests
     private const long SizeBytes = 1 << 20;
 
     [Fact]
-    public void Opened_over_a_damaged_superblock_it_does_right_when_that_is_repaired()
+    public void A_service_opened_on_a_damaged_superblock_works_after_the_repair()
     {
-        using var right = new PagedState(SizeBytes);
+        using var state = new PagedState(SizeBytes);
         var config = new ClusterConfig { Replicas = [], Clients = [] };
-        new FileService(config).Open(right.Window(0, SizeBytes));
+        new FileService(config).Open(state.Window(0, SizeBytes));
+        state.TakeCheckpoint(new SeqNum(1));
         VolumeLayout layout = VolumeLayout.For(SizeBytes);
         int damaged = 0;
         // Everything after magic and version.
         for (int at = 12; at < Unsafe.SizeOf<Superblock>(); at++)
         {
-            using var state = new PagedState(SizeBytes);
-            right.Read(0, (int)SizeBytes).CopyTo(state.Modify(0, (int)SizeBytes));
+            state.RollbackTo(new SeqNum(1));
             state.Modify(at, 1)[0] ^= 0x39;
             var service = new FileService(config);
             service.Open(state.Window(0, SizeBytes));

@@ -42,7 +42,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void The_delegation_ends_what_others_know_and_says_what_there_is()
+    public void A_delegation_invalidates_other_clients_caches_and_reports_the_free_space()
     {
         Reply reply = As(0).Delegate(5);
         Assert.True(_volume.Parts.IsAll && _volume.Parts.AnyChanged);
@@ -91,7 +91,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void What_was_returned_unasked_is_there_for_the_next()
+    public void A_delegation_that_was_returned_without_a_recall_is_free_for_the_next_client()
     {
         Assert.Equal(Errno.Ok, As(0).Delegate().Status);
         Assert.Equal(Errno.ESTALE, As(1).Return().Status);
@@ -195,7 +195,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void Others_do_not_wait_until_all_orphans_of_a_dead_session_are_freed()
+    public void Other_clients_do_not_wait_until_all_orphans_of_a_dead_session_are_freed()
     {
         using var volume = new TestVolume(64 << 20);
         for (int i = 0; i <= WorkBudget.MaxFreedFiles / FileLimits.MaxReserved; i++)

@@ -23,7 +23,7 @@ public sealed class EarlierRulesTests : IDisposable
     [InlineData(3, 0, "8da7816bb17ef56a")]
     [InlineData(3, 4, "8da7816bb17ef56a")]
     [InlineData(3, 7, "b8085e0e772595d6")]
-    public void Operations_leave_the_state_that_they_left_then(ushort rules, int version, string digest)
+    public void Operations_of_earlier_versions_leave_the_recorded_state(ushort rules, int version, string digest)
     {
         _volume.Version = version;
         _volume.Call(FileOp.ReclaimOrphans, (ref WireWriter w) => w.U16(rules));
@@ -39,7 +39,7 @@ public sealed class EarlierRulesTests : IDisposable
     [Theory]
     [InlineData(0, "43f0c27a117693c0")]
     [InlineData(4, "476ec69cc6d84133")]
-    public void So_do_large_files_that_are_cut_on_a_full_drive(int version, string digest)
+    public void Large_files_cut_on_a_full_drive_leave_the_recorded_state(int version, string digest)
     {
         _volume.Version = version;
         _volume.ReclaimOrphans();

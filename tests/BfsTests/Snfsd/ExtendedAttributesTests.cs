@@ -42,7 +42,7 @@ public sealed class ExtendedAttributesTests : IDisposable
         _volume.Call(FileOp.ListExtended, (ref WireWriter w) => w.Handle(_file)).Body).Replace('\0', ' ').Trim();
 
     [Fact]
-    public void Values_are_what_was_set_last_and_a_file_without_any_has_its_block_back()
+    public void Values_are_the_last_ones_set_and_removing_all_frees_their_block()
     {
         long free = _volume.Service.Volume.Space.BlocksFree;
         Assert.Equal(Errno.Ok, Set("user.color", "blue"));
@@ -61,7 +61,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     }
 
     [Fact]
-    public void They_go_with_the_file_and_have_a_limit()
+    public void Extended_attributes_are_removed_with_their_file_and_have_a_limit()
     {
         long free = _volume.Service.Volume.Space.BlocksFree;
         Assert.Equal(Errno.ENOSPC, Set("user.a", new string('x', FileLimits.MaxExtendedBytes - 8)));
@@ -72,7 +72,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     }
 
     [Fact]
-    public void Capabilities_go_with_any_change_of_content_or_owner()
+    public void Capabilities_are_removed_by_any_change_of_content_or_owner()
     {
         Func<Reply>[] changes =
         [
@@ -138,7 +138,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     [InlineData(ModeBits.BlockDevice, 0x801u)]
     [InlineData(ModeBits.Fifo, 0u)]
     [InlineData(ModeBits.Socket, 0u)]
-    public void What_is_no_file_has_those_of_root(uint type, uint number)
+    public void Special_files_take_only_the_attributes_that_root_sets(uint type, uint number)
     {
         long free = _volume.Service.Volume.Space.BlocksFree;
         FileHandle special = _volume.Mknod(Root, "special", type | 0x1b6, number).Handle;
@@ -159,7 +159,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     }
 
     [Fact]
-    public void Devices_had_none_in_version_3()
+    public void Devices_have_no_extended_attributes_in_version_3()
     {
         _volume.Version = 3;
         FileHandle device = _volume.Mknod(Root, "device", ModeBits.CharDevice | 0x1b6, 5).Handle;
@@ -170,7 +170,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     [Theory]
     [InlineData(5, Errno.EPERM)]
     [InlineData(6, Errno.Ok)]
-    public void Everybody_may_make_whiteouts_and_only_root_other_devices(int version, Errno expected)
+    public void Whiteouts_need_no_privilege_and_other_devices_need_root(int version, Errno expected)
     {
         _volume.SetAttr(Root, SetAttrMask.Mode, mode: 0x1ff);
         (_volume.Version, _volume.Uid) = (version, 1000);

@@ -97,7 +97,10 @@ internal sealed class FileServiceFuzzer : IDisposable
         _calls.SetAttr(FileHandle.Root, SetAttrMask.Mode, 0x1ff);
         for (int step = 0; step < steps; step++)
         {
-            _version = step == steps / 2 ? ProtocolVersion.Latest : _version;
+            if (step == steps / 2)
+            {
+                _version = ProtocolVersion.Latest;
+            }
             ChangeCircumstances();
             if (HasBackgroundWork && _random.PerMille(_snapshots is null ? 60 : 200))
             {
@@ -201,8 +204,18 @@ internal sealed class FileServiceFuzzer : IDisposable
                 + _operations.Pick(0, 0, Inode.SizeBytes);
             _spaceLimit = _operations.Pick<long?>(null, null, near, near - SpareBytes, near - (2 * SpareBytes));
         }
-        _ = _random.PerMille(400) ? _calls.AsLimited(ClientGroup) : _calls.AsRoot();
-        _calls.Client = _calls.Client == 0 && _random.PerMille(400) ? 2 : _calls.Client;
+        if (_random.PerMille(400))
+        {
+            _calls.AsLimited(ClientGroup);
+        }
+        else
+        {
+            _calls.AsRoot();
+        }
+        if (_calls.Client == 0 && _random.PerMille(400))
+        {
+            _calls.Client = 2;
+        }
         _calls.Uid = _calls.Gid = _calls.Client == 1 ? 1000 : _operations.Pick(0u, 0u, 1001u);
         _calls.Groups = _operations.Pick<uint[]>([], [ClientGroup], [0, 60], [FileLimits.CapableGroup]);
     }
@@ -214,7 +227,8 @@ internal sealed class FileServiceFuzzer : IDisposable
         (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, CheckedBytes, Quotas());
         Reply reply = default;
         // Before version 8 each change in a Changes may be an Allocate or a Copy of 128 blocks.
-        long dirtied = op != FileOp.Changes ? 700 : _version < 8 ? 2500 + (FileLimits.MaxChanges * 128) : 2500;
+        long byBatch = _version < 8 ? 2500 + (FileLimits.MaxChanges * 128) : 2500;
+        long dirtied = op == FileOp.Changes ? byBatch : 700;
         Work.Of(_pages, Volume, () => reply = Execute(operation, isCommand))
             .AssertAtMost(reads: op == FileOp.Changes ? 80_000 : 30_000, dirtied);
         Assert.Equal(Work.Checkpoint(_pages), Work.Checkpoint(_twinPages));
@@ -360,7 +374,10 @@ internal sealed class FileServiceFuzzer : IDisposable
         {
             Assert.True(i < 1000, "the background work does not end");
             // It may wait for a holder.
-            _nowNanos += _snapshots is null ? 0 : 200_000_000;
+            if (_snapshots is not null)
+            {
+                _nowNanos += 200_000_000;
+            }
             Step([]);
         }
     }

@@ -19,7 +19,7 @@ public sealed class FileServiceTests
     [InlineData(4090, 20)]
     [InlineData(50_000, 61_440)]
     [InlineData(4_300_000, 9_000)]
-    public void What_is_written_is_read_with_zeros_before_it(int offset, int bytes)
+    public void Written_data_is_read_back_with_zeros_before_it(int offset, int bytes)
     {
         using var volume = new TestVolume();
         FileHandle file = volume.NewFile(Root, "f");
@@ -67,7 +67,7 @@ public sealed class FileServiceTests
     [InlineData(417)]
     [InlineData(5_000)]
     [InlineData(61_440)]
-    public void Opening_brings_the_content_of_a_file_that_is_not_larger_than_wanted(int bytes)
+    public void Opening_returns_the_content_of_a_small_file(int bytes)
     {
         using var volume = new TestVolume();
         FileHandle file = volume.NewFile(Root, "f");
@@ -82,7 +82,7 @@ public sealed class FileServiceTests
     }
 
     [Fact]
-    public void Opening_brings_no_content_of_what_is_no_file_or_may_not_be_read()
+    public void Opening_returns_no_content_of_special_or_unreadable_files()
     {
         using var volume = new TestVolume();
         FileHandle secret = volume.NewFile(Root, "secret", 0x180);
@@ -338,7 +338,7 @@ public sealed class FileServiceTests
     }
 
     [Fact]
-    public void What_came_before_the_part_that_fails_stays()
+    public void Parts_before_a_failing_part_stay_written()
     {
         using var volume = new TestVolume();
         FileHandle file = volume.NewFile(Root, "f");
@@ -356,7 +356,7 @@ public sealed class FileServiceTests
     [InlineData(1, 2, new[] { 5, 5 }, 10)]
     [InlineData(4, 2, new[] { 5, 5 }, 10)]
     [InlineData(0, 2, new[] { 61_440, 1 }, 61_441)]
-    public void Parts_that_make_no_sense_change_nothing(byte flags, byte count, int[] bytes, int dataBytes)
+    public void Malformed_parts_change_nothing(byte flags, byte count, int[] bytes, int dataBytes)
     {
         using var volume = new TestVolume();
         FileHandle file = volume.NewFile(Root, "f");
@@ -405,7 +405,7 @@ public sealed class FileServiceTests
     }
 
     [Fact]
-    public void Others_may_do_what_the_mode_says()
+    public void The_mode_limits_other_users()
     {
         using var volume = new TestVolume();
         FileHandle secret = volume.NewFile(Root, "secret", 0x180);
@@ -429,7 +429,7 @@ public sealed class FileServiceTests
     }
 
     [Fact]
-    public void A_new_drive_belongs_to_whom_the_cluster_file_names()
+    public void A_new_drive_belongs_to_the_owner_in_the_cluster_file()
     {
         using var volume = new TestVolume(ownerUid: 1000, ownerGid: 1001) { Uid = 1000, Gid = 1000 };
         Assert.Equal((1000u, 1001u), (volume.GetAttr(Root).Attributes().Uid, volume.GetAttr(Root).Attributes().Gid));
@@ -459,7 +459,7 @@ public sealed class FileServiceTests
     }
 
     [Fact]
-    public void Any_bytes_are_an_operation()
+    public void Arbitrary_bytes_as_an_operation_never_throw()
     {
         using var volume = new TestVolume();
         FileHandle file = volume.NewFile(Root, "f");

@@ -17,7 +17,7 @@ public sealed class FreeingTests : IDisposable
     private const int MostPages = 300;
 
     private static readonly FileHandle Root = FileHandle.Root;
-    private readonly TestVolume _volume = new(256 << 20);
+    private TestVolume _volume = new(256 << 20);
     private readonly ulong _free;
 
     public FreeingTests()
@@ -129,7 +129,7 @@ public sealed class FreeingTests : IDisposable
     [InlineData("unlink")]
     [InlineData("rename")]
     [InlineData("truncate")]
-    public void A_large_file_goes_at_once_and_its_blocks_by_and_by(string how)
+    public void A_large_file_is_removed_at_once_and_its_blocks_are_freed_incrementally(string how)
     {
         FileHandle file = NewScattered("file", 10_000);
         FileHandle other = _volume.NewFile(Root, "other");
@@ -182,6 +182,9 @@ public sealed class FreeingTests : IDisposable
     [Fact]
     public void Deferred_blocks_are_freed_at_once_when_needed()
     {
+        _volume.Dispose();
+        _volume = new TestVolume(32 << 20);
+        _volume.NextTime += 60_000_000_000;
         int blocks = (int)Super.BlockCount * 9 / 10;
         for (int round = 0; round < 3; round++)
         {
@@ -206,13 +209,18 @@ public sealed class FreeingTests : IDisposable
             _volume.SetAttr(file, SetAttrMask.Size, size: 20 * BlockBytes).Attributes().Blocks512);
     }
 
-    /// <summary>A few sparse files with numbered blocks are written, truncated, extended and removed.</summary>
+    [Fact]
+    public void Truncated_data_never_reappears() => TruncateAtRandom(seed: 1);
+
     [Theory]
-    [InlineData(1)]
+    [Trait("Category", "Long")]
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void What_is_cut_off_never_comes_back(ulong seed)
+    public void Truncated_data_never_reappears_with_other_seeds(ulong seed) => TruncateAtRandom(seed);
+
+    /// <summary>A few sparse files with numbered blocks are written, truncated, extended and removed.</summary>
+    private void TruncateAtRandom(ulong seed)
     {
         var random = new SimRandom(seed);
         var files = new Dictionary<string, (FileHandle File, ulong Size, SortedDictionary<ulong, byte> Blocks)>();

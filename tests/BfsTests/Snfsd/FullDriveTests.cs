@@ -53,9 +53,12 @@ public sealed class FullDriveTests
         int names = 0;
         for (Errno status = Errno.Ok; status == Errno.Ok; names++)
         {
-            status = names % 16 == 0 ? volume.Create(Root, Name(names)).Status
-                : names % 16 == 1 ? volume.Mkdir(Root, Name(names)).Status
-                : volume.Link(fill, Root, Name(names)).Status;
+            status = (names % 16) switch
+            {
+                0 => volume.Create(Root, Name(names)).Status,
+                1 => volume.Mkdir(Root, Name(names)).Status,
+                _ => volume.Link(fill, Root, Name(names)).Status,
+            };
         }
         // 245 blocks are for names; nearly all were used when the last one found no room.
         Assert.InRange(names, 15_000, 40_000);

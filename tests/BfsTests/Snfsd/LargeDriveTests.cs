@@ -20,7 +20,7 @@ public sealed class LargeDriveTests
         524 + (1 << 18) + (1 << 27), 524 + (1 << 18) + (8L << 27), BlockMap.MaxBlocks - 12];
 
     [Fact]
-    public void Files_use_what_lies_behind_16_TiB_and_give_it_back()
+    public void Files_use_and_free_the_blocks_beyond_16_TiB()
     {
         using var volume = new TestVolume(LargeBytes);
         ulong free = volume.Free().BlocksFree;

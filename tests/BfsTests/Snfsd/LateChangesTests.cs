@@ -127,7 +127,7 @@ public sealed class LateChangesTests : IDisposable
         System.Text.Encoding.UTF8.GetString(_volume.Open(_volume.Lookup(Root, name).Handle, 100).Content);
 
     [Fact]
-    public void What_others_have_written_since_is_not_overwritten()
+    public void A_late_change_does_not_overwrite_later_writes_of_other_clients()
     {
         LoseTheHolder();
         As(1).Write(_file, 0, TestVolume.Bytes("new"));
@@ -140,7 +140,7 @@ public sealed class LateChangesTests : IDisposable
     }
 
     [Fact]
-    public void What_others_left_alone_is_changed_as_the_late_client_said()
+    public void A_late_change_applies_to_files_that_other_clients_left_alone()
     {
         LoseTheHolder();
         As(1).Write(_other, 0, TestVolume.Bytes("new"));
@@ -158,7 +158,7 @@ public sealed class LateChangesTests : IDisposable
 
     /// <summary>What was written to a file that could not be made is lost with it, and said to be.</summary>
     [Fact]
-    public void A_name_that_others_have_taken_stays_theirs()
+    public void A_name_that_another_client_has_taken_is_not_replaced()
     {
         LoseTheHolder();
         FileHandle theirs = As(1).NewFile(Root, "name");
@@ -185,7 +185,7 @@ public sealed class LateChangesTests : IDisposable
     /// Names in one directory have nothing to do with each other, but the directory's own attributes are one thing.
     /// </summary>
     [Fact]
-    public void A_directory_takes_late_names_beside_others_and_keeps_what_they_made_of_it()
+    public void A_directory_takes_late_names_and_keeps_other_clients_changes()
     {
         LoseTheHolder();
         As(1).NewFile(_directory, "theirs");
@@ -201,7 +201,7 @@ public sealed class LateChangesTests : IDisposable
     /// was granted.
     /// </summary>
     [Fact]
-    public void Changes_that_others_made_before_are_no_hindrance()
+    public void Earlier_changes_of_other_clients_do_not_block_a_late_change()
     {
         As(1).Write(_file, 0, TestVolume.Bytes("before"));
         LoseTheHolder();
@@ -217,7 +217,7 @@ public sealed class LateChangesTests : IDisposable
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void Nothing_of_the_other_client_is_lost_whatever_comes_late(ulong seed)
+    public void Random_late_changes_lose_no_work_of_the_other_client(ulong seed)
     {
         var random = new SimRandom(seed);
         for (int round = 0; round < 100; round++)
@@ -255,7 +255,10 @@ public sealed class LateChangesTests : IDisposable
                     break;
                 default:
                     _volume.Create(Root, name);
-                    _ = found.Status == Errno.ENOENT && theirs.Add(name);
+                    if (found.Status == Errno.ENOENT)
+                    {
+                        theirs.Add(name);
+                    }
                     break;
             }
         }
@@ -275,7 +278,10 @@ public sealed class LateChangesTests : IDisposable
                 _ => Rename(Any(), Any()),
             };
             bool makes = change[0] == (byte)FileOp.Create && free != default;
-            made += Late(change, makes ? free : default) == Errno.Ok && makes ? 1 : 0;
+            if (Late(change, makes ? free : default) == Errno.Ok && makes)
+            {
+                made++;
+            }
         }
         Assert.Equal(before, theirs.Select(n => (n, _volume.Lookup(Root, n).Attributes(), ContentOf(n))));
     }

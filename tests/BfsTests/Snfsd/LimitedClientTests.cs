@@ -33,7 +33,7 @@ public sealed class LimitedClientTests : IDisposable
     [InlineData(8, new uint[0], Errno.EACCES)]
     [InlineData(8, new uint[] { Staff }, Errno.Ok)]
     [InlineData(7, new uint[0], Errno.Ok)]
-    public void Only_its_own_groups_count(int version, uint[] allowed, Errno status)
+    public void A_limited_client_acts_only_with_its_own_groups(int version, uint[] allowed, Errno status)
     {
         FileHandle byMode = OfStaff(_volume.NewFile(Root, "mode"), 0x1a0), byAcl = _volume.NewFile(Root, "acl");
         _volume.SetExtended(byAcl, "system.posix_acl_access", TestVolume.Acl((8, Staff, 4), others: 0));
@@ -45,7 +45,7 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Fact]
-    public void Without_a_list_it_has_the_group_with_the_number_of_its_user()
+    public void A_limited_client_without_a_list_has_the_group_with_the_number_of_its_user()
     {
         FileHandle file = _volume.NewFile(Root, "file", 0x1a0);
         _volume.SetAttr(file, SetAttrMask.Gid, gid: 1000);
@@ -53,7 +53,7 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Fact]
-    public void It_makes_no_setgid_program_of_another_group_even_with_capabilities()
+    public void A_limited_client_makes_no_setgid_program_of_another_group_even_with_capabilities()
     {
         FileHandle own = _volume.AsLimited().NewFile(Root, "own");
         (_volume.Gid, _volume.Groups) = (Staff, [FileLimits.CapableGroup]);
@@ -72,7 +72,8 @@ public sealed class LimitedClientTests : IDisposable
     [InlineData(8, new uint[] { 70, 80 }, 70)]
     [InlineData(8, new uint[] { 70, 60 }, 60)]
     [InlineData(7, new uint[0], 60)]
-    public void What_it_makes_has_one_of_its_groups_or_that_of_a_setgid_directory(int version, uint[] allowed, uint gid)
+    public void A_limited_client_s_new_file_has_one_of_its_groups_or_that_of_a_setgid_directory(int version,
+        uint[] allowed, uint gid)
     {
         FileHandle passing = OfStaff(_volume.NewDirectory(Root, "passing"), ModeBits.SetGid | Open);
         _volume.Version = version;
@@ -103,7 +104,7 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Fact]
-    public void Its_writes_keep_setuid_only_on_its_own_files()
+    public void A_limited_client_s_writes_keep_setuid_only_on_its_own_files()
     {
         FileHandle roots = OfStaff(_volume.NewFile(Root, "root's"), 0x9fd);
         FileHandle own = _volume.AsLimited(Staff).NewFile(Root, "own", 0x9fd);
@@ -113,7 +114,7 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Fact]
-    public void It_links_only_its_own_files()
+    public void A_limited_client_links_only_its_own_files()
     {
         FileHandle roots = _volume.NewFile(Root, "root's", 0x1b6), own = _volume.AsLimited().NewFile(Root, "own");
         Assert.Equal((Errno.EPERM, Errno.Ok),
@@ -239,7 +240,7 @@ public sealed class LimitedClientTests : IDisposable
 
     /// <summary>The scan meets the backups first, and a file records two directories only.</summary>
     [Fact]
-    public void Its_own_file_stays_reachable_after_an_upgrade_although_closed_backups_link_to_it()
+    public void A_limited_client_s_file_stays_reachable_after_an_upgrade_although_closed_backups_link_to_it()
     {
         using var volume = new TestVolume(ownerUid: 1000, version: 7);
         FileHandle[] backups = [.. "ab".Select(name => volume.NewDirectory(Root, $"{name}", Closed))];

@@ -62,7 +62,7 @@ public sealed class LockTests : IDisposable
     }
 
     [Fact]
-    public void A_client_gets_what_no_other_client_holds()
+    public void A_client_gets_any_lock_that_no_other_client_holds()
     {
         Assert.Equal(Errno.Ok, Set(0, _file, out bool others, (LockKind.Exclusive, 0, 9), (LockKind.Shared, 20, 29)));
         Assert.False(others);
@@ -246,8 +246,12 @@ public sealed class LockTests : IDisposable
         }
         LockFence unsent = new(0, _volume.GetAttr(_file).Attributes().CtimeNanos);
         _volume.Client = 1;
-        Assert.Equal(Errno.Ok, other == "lock" ? Set(1, (LockKind.Shared, 0, 0))
-            : other == "write" ? _volume.Write(_file, 0, [2]).Status : Errno.Ok);
+        Assert.Equal(Errno.Ok, other switch
+        {
+            "lock" => Set(1, (LockKind.Shared, 0, 0)),
+            "write" => _volume.Write(_file, 0, [2]).Status,
+            _ => Errno.Ok,
+        });
         Assert.Equal(Errno.Ok, Set(1));
         _volume.Client = 0;
         Assert.Equal(Errno.Ok, _volume.SetAttr(_file, SetAttrMask.Mode, 0x180).Status);

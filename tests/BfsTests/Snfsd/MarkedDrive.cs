@@ -137,9 +137,11 @@ internal sealed class MarkedDrive : IDisposable
                 && Volume.Service.Volume.GetInode(inode).Generation == (uint)words[1];
             return exists ? ($"block {words[2]} of ", inode) : null;
         }
-        return MarkIn(block[..64], LinkMark) is uint link ? ("block 0 of ", link)
-            : MarkIn(block, NameMark) is uint directory ? ("directory leaf of ", directory)
-            : null;
+        if (MarkIn(block[..64], LinkMark) is uint link)
+        {
+            return ("block 0 of ", link);
+        }
+        return MarkIn(block, NameMark) is uint directory ? ("directory leaf of ", directory) : null;
     }
 
     private static uint? MarkIn(ReadOnlySpan<byte> block, string mark)

@@ -291,7 +291,10 @@ internal sealed class ModelDriver : IDisposable
         Errno status = (flags & 1) != 0 ? Errno.EINVAL : Errno.Ok;
         foreach ((ulong offset, byte[] data) in parts)
         {
-            status = status != Errno.Ok ? status : _model.Write(node, (int)offset, data, flags);
+            if (status == Errno.Ok)
+            {
+                status = _model.Write(node, (int)offset, data, flags);
+            }
         }
         Reply reply = Both(v => v.WriteParts(H(node), flags, parts));
         Assert.Equal(("write parts", status), ("write parts", reply.Status));
@@ -360,8 +363,7 @@ internal sealed class ModelDriver : IDisposable
             entries.Select(e => e.Name).Order(StringComparer.Ordinal));
         foreach (Entry entry in entries)
         {
-            ModelNode node = entry.Name == "." ? directory : entry.Name == ".." ? directory.Parent
-                ?? directory : directory.Names[entry.Name];
+            ModelNode node = directory.Find(entry.Name)!;
             Compare(node, entry.Attributes, "list");
         }
     }

@@ -30,6 +30,9 @@ internal sealed class ModelNode
     public bool IsDirectory => (Mode & 0xf000) == 0x4000;
     public bool IsRegular => (Mode & 0xf000) == 0x8000;
     public bool IsSymlink => (Mode & 0xf000) == 0xa000;
+
+    public ModelNode? Find(string name) =>
+        name switch { "." => this, ".." => Parent ?? this, _ => Names.GetValueOrDefault(name) };
 }
 
 /// <summary>
@@ -90,7 +93,8 @@ internal sealed class ModelFileSystem
         {
             return (wanted & 1) == 0 || node.IsDirectory || (node.Mode & 0x49) != 0;
         }
-        uint bits = Uid == node.Uid ? node.Mode >> 6 : InGroup(node.Gid) ? node.Mode >> 3 : node.Mode;
+        uint ofOthers = InGroup(node.Gid) ? node.Mode >> 3 : node.Mode;
+        uint bits = Uid == node.Uid ? node.Mode >> 6 : ofOthers;
         return (bits & wanted) == wanted;
     }
 
@@ -101,11 +105,27 @@ internal sealed class ModelFileSystem
     private bool MayRemove(ModelNode directory, ModelNode victim) =>
         (directory.Mode & 0x200) == 0 || Uid == 0 || Uid == victim.Uid || Uid == directory.Uid;
 
-    private Errno Directory(ModelNode node) =>
-        node.Gone ? Errno.ESTALE : !node.IsDirectory ? Errno.ENOTDIR : !May(node, 1) ? Errno.EACCES : Errno.Ok;
+    private Errno Directory(ModelNode node)
+    {
+        if (node.Gone)
+        {
+            return Errno.ESTALE;
+        }
+        if (!node.IsDirectory)
+        {
+            return Errno.ENOTDIR;
+        }
+        return !May(node, 1) ? Errno.EACCES : Errno.Ok;
+    }
 
-    private static Errno Name(string name) =>
-        name.Length > 255 ? Errno.ENAMETOOLONG : name.Length == 0 ? Errno.EINVAL : Errno.Ok;
+    private static Errno Name(string name)
+    {
+        if (name.Length > 255)
+        {
+            return Errno.ENAMETOOLONG;
+        }
+        return name.Length == 0 ? Errno.EINVAL : Errno.Ok;
+    }
 
     private static Errno First(params ReadOnlySpan<Errno> checks)
     {
@@ -126,24 +146,37 @@ internal sealed class ModelFileSystem
         {
             return (status, null);
         }
-        ModelNode? found = name == "." ? parent : name == ".." ? parent.Parent
-            ?? parent : parent.Names.GetValueOrDefault(name);
+        ModelNode? found = parent.Find(name);
         return found is null ? (Errno.ENOENT, null) : (Errno.Ok, found);
     }
 
     public Errno GetAttr(ModelNode node) => node.Gone ? Errno.ESTALE : Errno.Ok;
 
-    public Errno Access(ModelNode node, uint mask) =>
-        node.Gone ? Errno.ESTALE : May(node, mask) ? Errno.Ok : Errno.EACCES;
+    public Errno Access(ModelNode node, uint mask)
+    {
+        if (node.Gone)
+        {
+            return Errno.ESTALE;
+        }
+        return May(node, mask) ? Errno.Ok : Errno.EACCES;
+    }
 
     private Errno NewName(ModelNode parent, string name)
     {
         Errno status = Name(name);
-        return status != Errno.Ok ? status
-            : name is "." or ".." || parent.Names.ContainsKey(name) ? Errno.EEXIST
-            : parent.Nlink == 0 ? Errno.ENOENT
-            : !May(parent, 3) ? Errno.EACCES
-            : Errno.Ok;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (name is "." or ".." || parent.Names.ContainsKey(name))
+        {
+            return Errno.EEXIST;
+        }
+        if (parent.Nlink == 0)
+        {
+            return Errno.ENOENT;
+        }
+        return !May(parent, 3) ? Errno.EACCES : Errno.Ok;
     }
 
     /// <summary>A new file of any type; for Create without O_EXCL an existing one.</summary>
@@ -161,9 +194,18 @@ internal sealed class ModelFileSystem
                 return (Errno.Ok, existing, true);
             }
         }
-        status = status == Errno.Ok && device && Uid != 0 ? Errno.EPERM : status;
-        status = status == Errno.Ok ? NewName(parent, name) : status;
-        status = status == Errno.Ok && IsFull(parent) ? Errno.EDQUOT : status;
+        if (status == Errno.Ok && device && Uid != 0)
+        {
+            status = Errno.EPERM;
+        }
+        if (status == Errno.Ok)
+        {
+            status = NewName(parent, name);
+        }
+        if (status == Errno.Ok && IsFull(parent))
+        {
+            status = Errno.EDQUOT;
+        }
         if (status != Errno.Ok)
         {
             return (status, null, false);
@@ -209,10 +251,22 @@ internal sealed class ModelFileSystem
     public Errno Link(ModelNode node, ModelNode parent, string name)
     {
         Errno status = First(node.Gone ? Errno.ESTALE : Errno.Ok, Directory(parent));
-        status = status == Errno.Ok ? NewName(parent, name) : status;
-        status = status == Errno.Ok && node.IsDirectory ? Errno.EPERM : status;
-        status = status == Errno.Ok && node.Nlink == 0 ? Errno.ENOENT : status;
-        status = status == Errno.Ok && node.IsLimited != parent.IsLimited ? Errno.EXDEV : status;
+        if (status == Errno.Ok)
+        {
+            status = NewName(parent, name);
+        }
+        if (status == Errno.Ok && node.IsDirectory)
+        {
+            status = Errno.EPERM;
+        }
+        if (status == Errno.Ok && node.Nlink == 0)
+        {
+            status = Errno.ENOENT;
+        }
+        if (status == Errno.Ok && node.IsLimited != parent.IsLimited)
+        {
+            status = Errno.EXDEV;
+        }
         if (status == Errno.Ok)
         {
             parent.Names.Add(name, node);
@@ -228,7 +282,8 @@ internal sealed class ModelFileSystem
         Errno status = First(Directory(parent), Name(name));
         if (status == Errno.Ok && name is "." or "..")
         {
-            status = !directory ? Errno.EISDIR : name == "." ? Errno.EINVAL : Errno.ENOTEMPTY;
+            Errno ofDirectory = name == "." ? Errno.EINVAL : Errno.ENOTEMPTY;
+            status = directory ? ofDirectory : Errno.EISDIR;
         }
         ModelNode? victim = null;
         if (status == Errno.Ok && !parent.Names.TryGetValue(name, out victim))
@@ -239,12 +294,11 @@ internal sealed class ModelFileSystem
         {
             return (status, false, null);
         }
-        status = !May(parent, 3) ? Errno.EACCES
-            : !MayRemove(parent, victim!) ? Errno.EPERM
-            : directory && !victim!.IsDirectory ? Errno.ENOTDIR
-            : !directory && victim!.IsDirectory ? Errno.EISDIR
-            : directory && victim!.Names.Count > 0 ? Errno.ENOTEMPTY
-            : Errno.Ok;
+        if (!May(parent, 3))
+        {
+            return (Errno.EACCES, false, null);
+        }
+        status = MayRemove(parent, victim!) ? Replaceable(victim!, directory) : Errno.EPERM;
         if (status != Errno.Ok)
         {
             return (status, false, null);
@@ -302,7 +356,7 @@ internal sealed class ModelFileSystem
 
     public Errno ReleaseOrphan(ModelNode node)
     {
-        Errno status = node.Gone ? Errno.ESTALE : node.Orphan != Client ? Errno.EINVAL : Errno.Ok;
+        Errno status = First(node.Gone ? Errno.ESTALE : Errno.Ok, node.Orphan == Client ? Errno.Ok : Errno.EINVAL);
         if (status == Errno.Ok)
         {
             LetGo(node);
@@ -387,10 +441,7 @@ internal sealed class ModelFileSystem
         }
         if (target is not null && !exchange && source != target)
         {
-            Errno status = source.IsDirectory && !target.IsDirectory ? Errno.ENOTDIR
-                : !source.IsDirectory && target.IsDirectory ? Errno.EISDIR
-                : target.IsDirectory && target.Names.Count > 0 ? Errno.ENOTEMPTY
-                : Errno.Ok;
+            Errno status = Replaceable(target, source.IsDirectory);
             if (status != Errno.Ok)
             {
                 return status;
@@ -401,7 +452,11 @@ internal sealed class ModelFileSystem
         {
             return Errno.EACCES;
         }
-        return to.Nlink == 0 ? Errno.ENOENT : from.IsLimited != to.IsLimited ? Errno.EXDEV : Errno.Ok;
+        if (to.Nlink == 0)
+        {
+            return Errno.ENOENT;
+        }
+        return from.IsLimited != to.IsLimited ? Errno.EXDEV : Errno.Ok;
     }
 
     private static bool Inside(ModelNode directory, ModelNode ancestor)
@@ -426,15 +481,18 @@ internal sealed class ModelFileSystem
         }
     }
 
-    public (Errno, byte[]) Readlink(ModelNode node) =>
-        node.Gone ? (Errno.ESTALE, []) : !node.IsSymlink ? (Errno.EINVAL, []) : (Errno.Ok, node.Data);
+    public (Errno, byte[]) Readlink(ModelNode node)
+    {
+        if (node.Gone)
+        {
+            return (Errno.ESTALE, []);
+        }
+        return !node.IsSymlink ? (Errno.EINVAL, []) : (Errno.Ok, node.Data);
+    }
 
     public (Errno, byte[]) Read(ModelNode node, int offset, int count)
     {
-        Errno status = node.Gone ? Errno.ESTALE
-            : !node.IsRegular ? (node.IsDirectory ? Errno.EISDIR : Errno.EINVAL)
-            : !MayUseOpen(node, 4) && !May(node, 1) ? Errno.EACCES
-            : Errno.Ok;
+        Errno status = Content(node, isAllowed: MayUseOpen(node, 4) || May(node, 1));
         return status != Errno.Ok || offset >= node.Data.Length ? (status, [])
             : (status, node.Data[offset..Math.Min(node.Data.Length, offset + count)]);
     }
@@ -448,15 +506,15 @@ internal sealed class ModelFileSystem
 
     public Errno Write(ModelNode node, int offset, byte[] data, byte flags)
     {
-        Errno status = node.Gone ? Errno.ESTALE
-            : !node.IsRegular ? (node.IsDirectory ? Errno.EISDIR : Errno.EINVAL)
-            : !MayUseOpen(node, 2) ? Errno.EACCES
-            : Errno.Ok;
+        Errno status = Content(node, isAllowed: MayUseOpen(node, 2));
         if (status != Errno.Ok || data.Length == 0)
         {
             return status;
         }
-        offset = (flags & 1) != 0 ? node.Data.Length : offset;
+        if ((flags & 1) != 0)
+        {
+            offset = node.Data.Length;
+        }
         byte[] grown = new byte[Math.Max(node.Data.Length, offset + data.Length)];
         node.Data.CopyTo(grown, 0);
         data.CopyTo(grown, offset);
@@ -477,6 +535,22 @@ internal sealed class ModelFileSystem
         }
     }
 
+    private static Errno Content(ModelNode node, bool isAllowed) => node switch
+    {
+        { Gone: true } => Errno.ESTALE,
+        { IsDirectory: true } => Errno.EISDIR,
+        { IsRegular: false } => Errno.EINVAL,
+        _ => isAllowed ? Errno.Ok : Errno.EACCES,
+    };
+
+    private static Errno Replaceable(ModelNode node, bool asDirectory) => (asDirectory, node.IsDirectory) switch
+    {
+        (true, false) => Errno.ENOTDIR,
+        (false, true) => Errno.EISDIR,
+        (true, true) when node.Names.Count > 0 => Errno.ENOTEMPTY,
+        _ => Errno.Ok,
+    };
+
     private void GiveAway(ModelNode node) =>
         node.Mode &= (node.Mode & 8) != 0 || (Uid != 0 && !InGroup(node.Gid)) ? ~0xc00u : ~0x800u;
 
@@ -484,17 +558,21 @@ internal sealed class ModelFileSystem
         long atime, long mtime)
     {
         bool Has(SetAttrMask bit) => (mask & bit) != 0;
-        Errno status = node.Gone ? Errno.ESTALE
-            : Has(SetAttrMask.Mode) && !Owns(node) ? Errno.EPERM
-            : Has(SetAttrMask.Uid) && Uid != 0 && !(Uid == node.Uid && uid == node.Uid) ? Errno.EPERM
-            : Has(SetAttrMask.Gid) && Uid != 0 && !(Uid == node.Uid && (gid == node.Gid || InGroup(gid))) ? Errno.EPERM
-            : (Has(SetAttrMask.Atime) || Has(SetAttrMask.Mtime)) && !Owns(node) ? Errno.EPERM
-            : (Has(SetAttrMask.AtimeNow) || Has(SetAttrMask.MtimeNow)) && !Owns(node) && !May(node, 2) ? Errno.EACCES
-            : !Has(SetAttrMask.Size) ? Errno.Ok
-            : node.IsDirectory ? Errno.EISDIR
-            : !node.IsRegular ? Errno.EINVAL
-            : !MayUseOpen(node, 2) ? Errno.EACCES
-            : Errno.Ok;
+        if (node.Gone)
+        {
+            return Errno.ESTALE;
+        }
+        if (((Has(SetAttrMask.Mode) || Has(SetAttrMask.Atime) || Has(SetAttrMask.Mtime)) && !Owns(node))
+            || (Has(SetAttrMask.Uid) && Uid != 0 && !(Uid == node.Uid && uid == node.Uid))
+            || (Has(SetAttrMask.Gid) && Uid != 0 && !(Uid == node.Uid && (gid == node.Gid || InGroup(gid)))))
+        {
+            return Errno.EPERM;
+        }
+        if ((Has(SetAttrMask.AtimeNow) || Has(SetAttrMask.MtimeNow)) && !Owns(node) && !May(node, 2))
+        {
+            return Errno.EACCES;
+        }
+        Errno status = Has(SetAttrMask.Size) ? Content(node, isAllowed: MayUseOpen(node, 2)) : Errno.Ok;
         if (status != Errno.Ok || mask == SetAttrMask.None)
         {
             return status;
@@ -512,19 +590,41 @@ internal sealed class ModelFileSystem
         {
             GiveAway(node);
         }
-        node.Uid = Has(SetAttrMask.Uid) ? uid : node.Uid;
-        node.Gid = Has(SetAttrMask.Gid) ? gid : node.Gid;
+        if (Has(SetAttrMask.Uid))
+        {
+            node.Uid = uid;
+        }
+        if (Has(SetAttrMask.Gid))
+        {
+            node.Gid = gid;
+        }
         if (Has(SetAttrMask.Mode))
         {
             uint bits = mode & 0xfff;
             node.Mode = (node.Mode & 0xf000) | (Uid != 0 && !InGroup(node.Gid) ? bits & ~0x400u : bits);
         }
-        node.Atime = Has(SetAttrMask.AtimeNow) ? now : Has(SetAttrMask.Atime) ? atime : node.Atime;
-        node.Mtime = Has(SetAttrMask.MtimeNow) ? now : Has(SetAttrMask.Mtime) ? mtime : node.Mtime;
+        if (Has(SetAttrMask.AtimeNow) || Has(SetAttrMask.Atime))
+        {
+            node.Atime = Has(SetAttrMask.AtimeNow) ? now : atime;
+        }
+        if (Has(SetAttrMask.MtimeNow) || Has(SetAttrMask.Mtime))
+        {
+            node.Mtime = Has(SetAttrMask.MtimeNow) ? now : mtime;
+        }
         node.Ctime = now;
         return Errno.Ok;
     }
 
-    public Errno List(ModelNode node) =>
-        node.Gone ? Errno.ESTALE : !node.IsDirectory ? Errno.ENOTDIR : !MayUseOpen(node, 4) ? Errno.EACCES : Errno.Ok;
+    public Errno List(ModelNode node)
+    {
+        if (node.Gone)
+        {
+            return Errno.ESTALE;
+        }
+        if (!node.IsDirectory)
+        {
+            return Errno.ENOTDIR;
+        }
+        return !MayUseOpen(node, 4) ? Errno.EACCES : Errno.Ok;
+    }
 }

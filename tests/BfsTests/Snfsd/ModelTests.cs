@@ -14,7 +14,7 @@ public sealed class ModelTests
         .ToArbitrary();
 
     [Fact]
-    public void Random_operations_give_what_the_model_gives() =>
+    public void Random_operations_agree_with_the_model() =>
         Prop.ForAll(Steps, static steps =>
         {
             using var driver = new ModelDriver();
@@ -39,7 +39,7 @@ public sealed class ModelTests
     /// model gives.
     /// </summary>
     [Fact]
-    public void Random_changes_that_are_sent_together_do_what_each_does_alone() =>
+    public void Random_changes_have_the_same_effect_in_a_batch_as_alone() =>
         Prop.ForAll(Steps, static steps =>
         {
             using var driver = new ModelDriver(delegated: true);

@@ -165,7 +165,7 @@ public sealed class PageOwnersTests
     }
 
     [Fact]
-    public void Other_damage_is_named_where_it_is()
+    public void Other_damage_is_reported_at_its_page()
     {
         using var volume = new TestVolume();
         Volume layout = volume.Service.Volume;
@@ -200,7 +200,7 @@ public sealed class PageOwnersTests
     }
 
     [Fact]
-    public void A_directory_that_contains_itself_ends()
+    public void The_search_ends_in_a_directory_that_contains_itself()
     {
         using var volume = new TestVolume();
         FileHandle directory = volume.NewDirectory(Root, "a");
@@ -282,7 +282,10 @@ public sealed class PageOwnersTests
                 default:
                     foreach (ref uint word in MemoryMarshal.Cast<byte, uint>(bytes))
                     {
-                        word = random.Next(2) == 0 ? word : (uint)random.Next(used) | ((uint)random.Next(2) << 31);
+                        if (random.Next(2) != 0)
+                        {
+                            word = (uint)random.Next(used) | ((uint)random.Next(2) << 31);
+                        }
                     }
                     break;
             }

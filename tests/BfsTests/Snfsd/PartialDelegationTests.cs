@@ -281,7 +281,7 @@ public sealed class PartialDelegationTests : IDisposable
     }
 
     [Fact]
-    public void Others_cannot_take_the_space_that_a_holder_relies_on()
+    public void Other_clients_cannot_take_the_space_that_a_holder_relies_on()
     {
         Hold(0, _mine);
         FileHandle large = As(1).NewFile(_theirs, "large");
@@ -296,7 +296,7 @@ public sealed class PartialDelegationTests : IDisposable
     }
 
     [Fact]
-    public void Neither_can_another_holder()
+    public void Another_holder_cannot_take_the_space_that_a_holder_relies_on()
     {
         Hold(0, _mine);
         Hold(1, _theirs);

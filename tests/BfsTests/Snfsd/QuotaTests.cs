@@ -94,7 +94,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void What_a_user_gives_away_or_removes_does_not_count()
+    public void Files_that_a_user_gives_away_or_removes_are_not_charged()
     {
         Limit(Root, User, blocks: 100, files: 10);
         _volume.Uid = User;
@@ -181,7 +181,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void Nothing_enters_or_leaves_a_quota_tree_without_being_copied()
+    public void Files_enter_or_leave_a_quota_tree_only_by_copying()
     {
         FileHandle limited = _volume.NewDirectory(Root, "limited"), below = _volume.NewDirectory(limited, "below");
         FileHandle inside = _volume.NewFile(below, "inside"), outside = _volume.NewFile(Root, "outside");
@@ -275,7 +275,7 @@ public sealed class QuotaTests : IDisposable
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void All_is_counted_right_whatever_happens_meanwhile(ulong seed)
+    public void The_scan_counts_correctly_despite_concurrent_changes(ulong seed)
     {
         var random = new SimRandom(seed);
         List<FileHandle> directories = [Root], files = [];
@@ -310,7 +310,14 @@ public sealed class QuotaTests : IDisposable
                     _volume.Link(file, to, other);
                     break;
                 case 10:
-                    _ = random.PerMille(700) ? _volume.Unlink(from, name) : _volume.Rmdir(from, name);
+                    if (random.PerMille(700))
+                    {
+                        _volume.Unlink(from, name);
+                    }
+                    else
+                    {
+                        _volume.Rmdir(from, name);
+                    }
                     break;
                 case 11 when random.PerMille(100):
                     _volume.DoBackgroundWork();
@@ -330,7 +337,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void Counting_takes_a_bounded_time_at_once()
+    public void A_step_of_the_scan_takes_bounded_time()
     {
         FileHandle directory = _volume.NewDirectory(Root, "directory");
         for (int i = 0; i < 6000; i++)

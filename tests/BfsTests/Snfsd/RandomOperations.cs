@@ -47,7 +47,8 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         // The other holder is revoked now and then.
         if (calls.Client == 0 && random.PerMille(500))
         {
-            return calls.Encode(() => _ = random.PerMille(800) ? calls.ReturnRecalled() : calls.Return());
+            return random.PerMille(800)
+                ? calls.Encode(() => calls.ReturnRecalled()) : calls.Encode(() => calls.Return());
         }
         byte[] changes = Batch(anyInode: false, Pick(1, 1, 2));
         BitConverter.TryWriteBytes(changes.AsSpan(12), turn.Value);
@@ -95,8 +96,8 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
             byte[] operation = Encode(repeats ? kind : Kind());
             if ((bytes += operation.Length + 20) <= FileLimits.MaxTransferBytes)
             {
-                changes.Add(new Change(0, random.PerMille(700) ? default
-                    : anyInode && random.PerMille(500) ? AnyFile() : Recent(_reserved, 8), operation));
+                FileHandle Made() => anyInode && random.PerMille(500) ? AnyFile() : Recent(_reserved, 8);
+                changes.Add(new Change(0, random.PerMille(700) ? default : Made(), operation));
             }
         }
         byte[] all = TestVolume.ChangesOperation([.. changes]);
@@ -112,7 +113,8 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         var fence = new LockFence(Pick(0u, 0u, 1u, 2u), Pick(0, 0, 1));
         int head = 12 + (sizeof(uint) * calls.Groups.Length);
         bool isLock = op == FileOp.SetLocks;
-        if (!random.PerMille(isLock ? 500 : kind is >= 14 and <= 23 ? 100 : 0))
+        int ofOthers = kind is >= 14 and <= 23 ? 100 : 0;
+        if (!random.PerMille(isLock ? 500 : ofOthers))
         {
             return plain;
         }
@@ -160,8 +162,9 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         28 => calls.SetQuota(AnyDirectory(), Pick<uint?>(null, null, 1000, 1001), Pick(0ul, 0ul, 40_000ul, 1ul << 20),
             Pick(0ul, 0ul, 20ul)),
         29 => random.PerMille(900) ? calls.KeepOpen(AnyFile(), AnyFile()) : calls.ReclaimOrphans(),
-        30 => random.PerMille(200) ? calls.DelegateKnowingAll(Pick(3, 64))
-            : random.PerMille(500) ? calls.Return() : random.PerMille(200) ? calls.Recall() : calls.RecallDrive(),
+        30 when random.PerMille(200) => calls.DelegateKnowingAll(Pick(3, 64)),
+        30 when random.PerMille(500) => calls.Return(),
+        30 => random.PerMille(200) ? calls.Recall() : calls.RecallDrive(),
         31 => calls.LockBytes(AnyFile(), Pick(0, 0, 1, 200)),
         32 => random.PerMille(700) ? calls.Lookup(AnyDirectory(), Pick(Name(), Name(), ".."))
             : calls.Readdir(AnyDirectory(), maxBytes: Pick(300u, 4096u)),

@@ -74,7 +74,7 @@ public sealed class RetainedFilesTests : IDisposable
     }
 
     [Fact]
-    public void Nothing_is_retained_if_no_other_client_has_files_open()
+    public void No_file_is_retained_if_no_other_client_has_files_open()
     {
         FileHandle file = NewFile("file"), second = NewFile("second");
         As(0).KeepOpen(file);
@@ -90,7 +90,7 @@ public sealed class RetainedFilesTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void The_holder_of_a_delegation_has_its_files_when_that_ends(bool returns)
+    public void The_holder_of_a_delegation_keeps_its_open_files_when_the_delegation_ends(bool returns)
     {
         FileHandle file = NewFile("file");
         As(1).Delegate();
@@ -175,7 +175,7 @@ public sealed class RetainedFilesTests : IDisposable
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void Open_files_have_their_content_whatever_becomes_of_their_names(ulong seed)
+    public void Open_files_keep_their_content_when_their_names_change(ulong seed)
     {
         var random = new SimRandom(seed);
         var open = new HashSet<FileHandle>();

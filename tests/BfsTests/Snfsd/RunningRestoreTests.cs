@@ -22,7 +22,7 @@ public sealed class RunningRestoreTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Other_writers_cannot_take_its_space_even_with_names(bool areDisksFull)
+    public void Other_writers_cannot_take_a_restore_s_space_even_with_names(bool areDisksFull)
     {
         _drive.Put(_folder, "large", 6 << 20, 1);
         List<string> before = _drive.Describe(_folder);
@@ -38,7 +38,7 @@ public sealed class RunningRestoreTests : IDisposable
     }
 
     [Fact]
-    public void Snapshots_during_it_reserve_the_copies_that_they_cause()
+    public void Snapshots_during_a_restore_reserve_the_copies_that_they_cause()
     {
         // Consecutive inodes have names all over the directory, so each step changes many pages of both.
         FileHandle[] files = [.. Enumerable.Range(0, 3000).Select(i => Files.NewFile(_folder, $"{i}"))];
@@ -62,7 +62,7 @@ public sealed class RunningRestoreTests : IDisposable
     }
 
     [Fact]
-    public void No_directory_gains_or_loses_a_quota_until_it_ends()
+    public void No_directory_gains_or_loses_a_quota_until_the_restore_ends()
     {
         FileHandle limited = Files.NewDirectory(s_root, "limited");
         Files.SetQuota(limited, null, 1 << 20, 0);
@@ -81,7 +81,7 @@ public sealed class RunningRestoreTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Files_with_its_temporary_names_neither_stop_it_nor_are_removed(bool isInTheWay)
+    public void Files_with_a_restore_s_temporary_names_neither_stop_it_nor_are_removed(bool isInTheWay)
     {
         Files.NewFile(s_root, "file");
         FileHandle snapshot = _drive.Take("good");
@@ -102,7 +102,7 @@ public sealed class RunningRestoreTests : IDisposable
     }
 
     [Fact]
-    public void It_pauses_while_the_disks_are_full_and_then_continues()
+    public void A_restore_pauses_while_the_disks_are_full_and_then_continues()
     {
         _drive.Put(_folder, "large", 6 << 20, 1);
         List<string> before = _drive.Describe(_folder);
@@ -121,7 +121,7 @@ public sealed class RunningRestoreTests : IDisposable
     }
 
     [Fact]
-    public void It_pauses_for_a_file_that_a_client_removes_and_new_files_can_then_be_removed()
+    public void A_restore_pauses_for_a_file_that_a_client_removes_and_new_files_can_then_be_removed()
     {
         _drive.Put(_folder, "kept", 6 << 20, 1);
         List<string> before = _drive.Describe(_folder);

@@ -45,7 +45,7 @@ public sealed class SeekTests : IDisposable
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public void They_are_where_something_was_written_and_where_nothing_was(ulong seed)
+    public void Seek_finds_data_where_something_was_written_and_holes_elsewhere(ulong seed)
     {
         // Before and behind each border between levels of indirect blocks.
         long[] places = [0, 3, 11, 12, 13, 1035, 1036, 1037, 5000, 1_049_611, 1_049_612, 1_049_613, 9_000_000];
@@ -81,7 +81,7 @@ public sealed class SeekTests : IDisposable
     }
 
     [Fact]
-    public void No_operation_looks_far_and_a_large_hole_is_not_looked_through()
+    public void A_seek_does_bounded_work_and_skips_a_large_hole()
     {
         ulong end = 1UL << 41;
         _volume.Write(_file, end, [1]);
@@ -102,7 +102,7 @@ public sealed class SeekTests : IDisposable
     }
 
     [Fact]
-    public void In_version_0_it_is_no_operation()
+    public void Seek_is_unknown_in_version_0()
     {
         _volume.Write(_file, 0, [1]);
         _volume.Version = 0;

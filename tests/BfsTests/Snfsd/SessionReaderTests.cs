@@ -35,7 +35,7 @@ public sealed class SessionReaderTests
     }
 
     [Fact]
-    public void Everything_is_counted_though_not_all_is_listed_and_reserved_inodes_are_no_orphans()
+    public void Counts_include_unlisted_entries_and_reserved_inodes_are_no_orphans()
     {
         using var volume = new TestVolume { Client = 1 };
         FileHandle file = volume.NewFile(FileHandle.Root, "file");

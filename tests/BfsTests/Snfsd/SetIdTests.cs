@@ -66,7 +66,8 @@ public sealed class SetIdTests : IDisposable
     [InlineData(nameof(AllocateChange.Extend), false)]
     [InlineData(nameof(AllocateChange.KeepSize), false)]
     [InlineData(nameof(AllocateChange.Free), false)]
-    public void Both_go_but_who_is_in_the_group_leaves_setgid_that_is_no_identity(string change, bool wasDropped)
+    public void A_change_clears_both_bits_but_a_group_member_keeps_setgid_without_group_execute(string change,
+        bool wasDropped)
     {
         uint who = change == "chown" ? Owner : Other;
         Assert.Equal((0u, 0u), (After(change, who, []), After(change, who, [], ModeBits.GroupExecute)));
@@ -85,10 +86,10 @@ public sealed class SetIdTests : IDisposable
     [InlineData("copy")]
     [InlineData(nameof(AllocateChange.Extend))]
     [InlineData(nameof(AllocateChange.Free))]
-    public void Root_leaves_them(string change) =>
+    public void A_change_by_root_keeps_both_bits(string change) =>
         Assert.Equal((Both, Both), (After(change, 0, []), After(change, 0, [], ModeBits.GroupExecute)));
 
     [Fact]
-    public void When_root_gives_a_file_away_setgid_stays_that_is_no_identity() => Assert.Equal((ModeBits.SetGid, 0u),
+    public void A_chown_by_root_keeps_setgid_without_group_execute() => Assert.Equal((ModeBits.SetGid, 0u),
         (After("chown", 0, []), After("chown", 0, [], ModeBits.GroupExecute)));
 }

@@ -55,7 +55,7 @@ public sealed class SnapshotRestoreTests : IDisposable
     }
 
     [Fact]
-    public void Everything_comes_back_and_the_snapshot_before_it_undoes_that()
+    public void A_restore_brings_back_the_whole_tree_and_its_undo_snapshot_reverses_it()
     {
         RemoveAll(s_root);
         FileHandle deep = Enumerable.Range(0, 700).Aggregate(s_root, (at, _) => Files.NewDirectory(at, "x"));
@@ -115,7 +115,7 @@ public sealed class SnapshotRestoreTests : IDisposable
 
     /// <summary>Replicas withhold a reply only if it shares a part with an unacknowledged invalidation.</summary>
     [Fact]
-    public void The_sync_after_it_depends_on_each_of_its_steps()
+    public void The_sync_after_a_restore_depends_on_each_of_its_steps()
     {
         Files.Call(FileOp.Fsync, (ref WireWriter w) => w.Handle(SnapshotWire.Directory));
         uint part = Assert.Single(Files.Parts.Touched.ToArray()) >> 1;
@@ -171,7 +171,7 @@ public sealed class SnapshotRestoreTests : IDisposable
     }
 
     [Fact]
-    public void It_recalls_a_delegation_before_it_changes_anything()
+    public void A_restore_recalls_a_delegation_before_it_changes_anything()
     {
         Files.Unlink(s_root, "link");
         _drive.RequestRestore(_snapshot);
@@ -185,7 +185,7 @@ public sealed class SnapshotRestoreTests : IDisposable
     }
 
     [Fact]
-    public void A_directory_that_is_moved_away_meanwhile_leads_it_to_no_other_files()
+    public void A_directory_that_is_moved_away_leads_a_restore_to_no_other_files()
     {
         FileHandle extra = Files.NewDirectory(_folder, "extra"), inner = Files.NewDirectory(extra, "inner");
         Enumerable.Range(0, 500).ToList().ForEach(i => Files.NewFile(inner, $"f{i}"));
@@ -199,7 +199,7 @@ public sealed class SnapshotRestoreTests : IDisposable
     }
 
     [Fact]
-    public void It_can_be_cancelled_and_ends_with_its_source()
+    public void A_restore_can_be_cancelled_and_ends_when_its_source_is_deleted()
     {
         _drive.RequestRestore(_snapshot);
         Assert.Equal(Errno.EBUSY, _drive.RequestRestore(_snapshot).Status);

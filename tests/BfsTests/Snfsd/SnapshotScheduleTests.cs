@@ -17,7 +17,7 @@ public sealed class SnapshotScheduleTests : IDisposable
     }
 
     [Fact]
-    public void It_keeps_so_many_of_each_period_with_no_client()
+    public void The_schedule_keeps_its_count_of_each_period_without_a_client()
     {
         _drive.Take("manual");
         Schedule(hourly: 2, daily: 2);
@@ -27,7 +27,7 @@ public sealed class SnapshotScheduleTests : IDisposable
     }
 
     [Fact]
-    public void A_clock_that_jumps_expires_none_and_stops_nothing()
+    public void A_clock_that_jumps_expires_no_snapshot_and_does_not_stop_the_schedule()
     {
         Schedule(hourly: 2);
         _drive.Wait(Hour);
@@ -43,7 +43,7 @@ public sealed class SnapshotScheduleTests : IDisposable
     }
 
     [Fact]
-    public void Nobody_deletes_one_before_its_minimum_age()
+    public void A_snapshot_cannot_be_deleted_before_its_minimum_age()
     {
         Schedule(keep: 3 * Hour);
         FileHandle snapshot = _drive.Take("a");
@@ -66,7 +66,7 @@ public sealed class SnapshotScheduleTests : IDisposable
     }
 
     [Fact]
-    public void Neither_a_full_drive_nor_the_end_of_the_schedule_drops_one()
+    public void A_snapshot_survives_a_full_drive_and_the_end_of_the_schedule()
     {
         Schedule(hourly: 2);
         _drive.Wait(Hour);

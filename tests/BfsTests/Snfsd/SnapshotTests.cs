@@ -53,7 +53,7 @@ public sealed class SnapshotTests : IDisposable
     }
 
     [Fact]
-    public void Taking_one_reads_no_inode_but_the_root()
+    public void Taking_a_snapshot_reads_no_inode_but_the_root()
     {
         Enumerable.Range(0, 1000).ToList().ForEach(i => Files.NewFile(s_root, $"f{i}"));
         long before = Files.Service.Volume.InodeReads + Files.Service.Volume.BlockReads;
@@ -84,7 +84,7 @@ public sealed class SnapshotTests : IDisposable
     }
 
     [Fact]
-    public void Nothing_in_it_can_be_changed()
+    public void A_snapshot_is_read_only()
     {
         FileHandle live = _drive.Put(s_root, "file", 10, 1), snapshot = _drive.Take("a");
         FileHandle file = _drive.Find(snapshot, "file");
@@ -109,7 +109,7 @@ public sealed class SnapshotTests : IDisposable
     }
 
     [Fact]
-    public void It_has_the_permissions_of_its_time_and_no_later_file()
+    public void A_snapshot_has_the_permissions_of_its_time_and_no_later_file()
     {
         FileHandle closed = Files.NewDirectory(s_root, "closed", 0x1c0), secret = _drive.Put(closed, "secret", 9, 1);
         FileHandle snapshot = _drive.Take("a"), later = _drive.Put(s_root, "later", 9, 2);
@@ -137,7 +137,7 @@ public sealed class SnapshotTests : IDisposable
     }
 
     [Fact]
-    public void It_waits_for_the_changes_of_a_holder_which_then_goes_on_at_once()
+    public void A_snapshot_waits_for_the_changes_of_a_holder_which_then_continues_at_once()
     {
         Files.Delegate();
         Files.Client = 1;
@@ -157,7 +157,7 @@ public sealed class SnapshotTests : IDisposable
     }
 
     [Fact]
-    public void A_dead_holder_delays_it_for_five_seconds()
+    public void A_dead_holder_delays_a_snapshot_for_five_seconds()
     {
         Files.Delegate();
         Files.Client = 1;
@@ -216,7 +216,7 @@ public sealed class SnapshotTests : IDisposable
     }
 
     [Fact]
-    public void Earlier_versions_have_none()
+    public void Earlier_versions_have_no_snapshots()
     {
         Files.Version = 7;
         Assert.Equal(Errno.ENOSYS, _drive.Request("a").Status);

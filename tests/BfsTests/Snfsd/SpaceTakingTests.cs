@@ -93,7 +93,7 @@ public sealed class SpaceTakingTests : IDisposable
     public void A_client_reserves_few_inodes() => Assert.Equal(1024, ReserveAll());
 
     [Fact]
-    public void It_reserves_no_more_than_its_quota_leaves()
+    public void A_client_reserves_no_more_inodes_than_its_quota_leaves()
     {
         Limit(blocks: 0, files: 10);
         Assert.Equal(9, ReserveAll());
@@ -116,7 +116,7 @@ public sealed class SpaceTakingTests : IDisposable
     }
 
     [Fact]
-    public void It_reserves_no_more_than_the_disks_take()
+    public void A_client_reserves_no_more_inodes_than_the_disks_take()
     {
         _volume.SpaceLimit = _volume.Service.SpaceUsed + (5 * Inode.SizeBytes);
         Assert.Equal(5, ReserveAll());

@@ -42,7 +42,7 @@ public sealed class StoredVolumeTests
     }
 
     [Fact]
-    public void It_takes_what_has_come_since()
+    public void A_drive_of_format_2_supports_later_features()
     {
         using var volume = new TestVolume(SizeBytes, stored: Format2());
         FileHandle directory = volume.Lookup(Root, "directory").Handle;

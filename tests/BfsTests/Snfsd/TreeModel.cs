@@ -377,8 +377,9 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
         string name = random.Choose("user.a", "trusted.b", "system.posix_acl_access",
             node.IsDirectory ? "system.posix_acl_default" : "user.a");
         bool removes = node.Xattrs.ContainsKey(name) && random.PerMille(500);
-        byte[] value = removes ? [] : name[0] == 's' ? TestVolume.Acl((2, 1000, (ushort)random.Below(8)), 5)
-            : Data(random.Choose(0, 20, 1500));
+        byte[] NewValue() =>
+            name[0] == 's' ? TestVolume.Acl((2, 1000, (ushort)random.Below(8)), 5) : Data(random.Choose(0, 20, 1500));
+        byte[] value = removes ? [] : NewValue();
         if (Succeeded(volume.SetExtended(node.Handle, name, value, removes ? ExtendedChange.Remove : default)))
         {
             node.Xattrs[name] = value;

@@ -22,7 +22,7 @@ public sealed class UnnamedFilesTests : IDisposable
     });
 
     [Fact]
-    public void One_that_is_linked_stays_when_it_is_closed()
+    public void A_linked_unnamed_file_stays_when_it_is_closed()
     {
         Reply made = Make(Root);
         Assert.Equal((ModeBits.Regular | 0x180, 0u), (made.Attributes().Mode, made.Attributes().Nlink));
@@ -38,7 +38,7 @@ public sealed class UnnamedFilesTests : IDisposable
     }
 
     [Fact]
-    public void Others_are_gone_at_once_when_they_are_closed_or_their_mount_dies()
+    public void Unnamed_files_are_freed_when_they_are_closed_or_their_mount_dies()
     {
         // A file that had a name would be retained for a client that may have it open.
         _volume.Client = 1;
@@ -54,7 +54,7 @@ public sealed class UnnamedFilesTests : IDisposable
     }
 
     [Fact]
-    public void Creating_one_needs_write_permission_and_only_its_client_links_it()
+    public void An_unnamed_file_needs_write_permission_and_only_its_client_links_it()
     {
         FileHandle directory = _volume.NewDirectory(Root, "directory", 0x5ff);
         _volume.SetAttr(directory, SetAttrMask.Mode | SetAttrMask.Gid, mode: 0x5ff, gid: 7);

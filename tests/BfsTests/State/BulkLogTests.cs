@@ -74,12 +74,18 @@ public sealed class BulkLogTests
         }
     }
 
-    /// <summary>Starts are killed too, some recompute the digests, and the disk fills up.</summary>
     [Fact]
-    public void So_does_any_series_of_crashes_and_power_failures()
+    public void Any_series_of_crashes_and_power_failures_leaves_a_checkpoint_and_the_synced_log() => RunSeries(0, 12);
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public void Many_more_series_leave_a_checkpoint_and_the_synced_log() => RunSeries(12, TestSize.Of(60, 3000));
+
+    /// <summary>Starts are killed too, some recompute the digests, and the disk fills up.</summary>
+    private static void RunSeries(int firstSeed, int endSeed)
     {
         int lostTails = 0;
-        for (int seed = 0; seed < TestSize.Of(60, 3000); seed++)
+        for (int seed = firstSeed; seed < endSeed; seed++)
         {
             var machine = new SimulatedMachine(seed);
             var replica = new BulkReplica(machine);

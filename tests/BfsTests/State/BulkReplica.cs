@@ -194,7 +194,13 @@ internal sealed class BulkReplica(SimulatedMachine machine)
     public int CountRecords()
     {
         int count = 0;
-        Log.Read(record => count += record[0] == (byte)VoteRecordKind.NonVoting ? 0 : 1);
+        Log.Read(record =>
+        {
+            if (record[0] != (byte)VoteRecordKind.NonVoting)
+            {
+                count++;
+            }
+        });
         _votes!.Adopt();
         Log.Sync();
         return count;
@@ -343,7 +349,10 @@ internal sealed class BulkReplica(SimulatedMachine machine)
             }
         });
         Assert.DoesNotContain(expected[count..], lost => lost.Id <= _appendedId);
-        LostTails += count < expected.Count - 1 ? 1 : 0;
+        if (count < expected.Count - 1)
+        {
+            LostTails++;
+        }
         Assert.True(count >= expected.Count - 1 || MayHaveLostItsEnd);
         (_history, _appendedId) = (expected[..count], _lastId);
         foreach (Entry entry in _history.Where(entry => entry.Request.Length > 0))

@@ -66,7 +66,7 @@ public sealed class ClearedPagesTests : IDisposable
 
     /// <summary>Cleared pages are not read from disk, damaged or not.</summary>
     [Fact]
-    public void Pages_that_were_not_compared_yet_need_not_be()
+    public void Clearing_needs_no_verification_of_the_old_pages()
     {
         using (StateFile file = StateFile.Open(_directory, SizeBytes))
         {

@@ -43,7 +43,7 @@ public sealed class ContentDigestTests
     [InlineData(61444)]
     [InlineData(Limits.MaxResultBytes)]
     [InlineData(ContentDigest.MaxContentBytes)]
-    public void It_is_that_of_length_head_and_page_digests(int length)
+    public void The_digest_covers_the_length_the_head_and_the_page_digests(int length)
     {
         byte[] content = RandomBytes(length, length);
         Assert.Equal(Reference(content), ContentDigest.Of(content));
@@ -62,7 +62,7 @@ public sealed class ContentDigestTests
     }
 
     [Fact]
-    public void Any_length_and_any_content()
+    public void The_digest_is_right_for_any_length_and_content()
     {
         var random = new Random(5);
         for (int i = 0; i < 500; i++)
@@ -90,7 +90,7 @@ public sealed class ContentDigestTests
     [InlineData(Block + 1)]
     [InlineData(15 * Block)]
     [InlineData((15 * Block) + 4)]
-    public void What_is_hashed_for_a_long_string_is_not_a_short_one_with_its_digest(int length)
+    public void A_long_string_does_not_collide_with_the_input_of_its_hash(int length)
     {
         byte[] content = RandomBytes(length, 3);
         byte[] digests = [.. Enumerable.Range(0, length / Block)
@@ -121,7 +121,7 @@ public sealed class ContentDigestTests
     }
 
     [Fact]
-    public void Operations_and_results_are_short_enough() =>
+    public void Operations_and_results_fit_the_length_limit() =>
         Assert.True(Math.Max(Limits.MaxOperationBytes, Limits.MaxResultBytes) <= ContentDigest.MaxContentBytes);
 
     [Fact]

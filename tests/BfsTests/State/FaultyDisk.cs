@@ -4,13 +4,13 @@ namespace BfsTests.State;
 
 /// <summary>
 /// A disk that fails from a chosen change on. With <see cref="CutPower"/> it also loses, of the writes that were not
-/// synced, a random part, some of them torn, as a disk with a cache may.
+/// synced, a random part, some of them torn, as a disk with a cache may. The real files are never synced.
 /// </summary>
 internal sealed class FaultyDisk(string directory) : IStateDisk
 {
     private readonly StateDisk _inner = new(SystemStorage.Instance, directory);
     private readonly Dictionary<StatePart, byte[]> _synced = [];
-    private readonly List<(StatePart Part, Func<byte[], byte[]> Change)> _unsynced = [];
+    private readonly List<Change> _unsynced = [];
 
     /// <summary>How many more changes succeed.</summary>
     public int ChangesLeft { get; set; } = int.MaxValue;
@@ -30,7 +30,7 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
     {
         BeforeChange(part);
         _inner.Resize(part, bytes);
-        _unsynced.Add((part, content => Sized(content, bytes)));
+        _unsynced.Add(new Change(part, bytes, Bytes: null));
     }
 
     public void Reserve(StatePart part, long bytes)
@@ -43,21 +43,19 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
     {
         BeforeChange(part);
         _inner.Write(part, offset, bytes);
-        byte[] written = bytes.ToArray();
-        _unsynced.Add((part, content => Overwritten(content, offset, written)));
+        _unsynced.Add(new Change(part, offset, bytes.ToArray()));
     }
 
     public void Punch(StatePart part, long offset, long length)
     {
         BeforeChange(part);
         _inner.Punch(part, offset, length);
-        _unsynced.Add((part, content => Overwritten(content, offset, new byte[length])));
+        _unsynced.Add(new Change(part, offset, new byte[length]));
     }
 
     public void Sync(StatePart part)
     {
         BeforeChange(part);
-        _inner.Sync(part);
         _unsynced.RemoveAll(change => change.Part == part);
         _synced[part] = Content(part);
     }
@@ -65,7 +63,7 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
     public void ReplaceMeta(ReadOnlySpan<byte> meta)
     {
         CountChange();
-        _inner.ReplaceMeta(meta);
+        File.WriteAllBytes(Path.Combine(directory, "state.meta"), meta);
     }
 
     public void Read(StatePart part, long offset, Span<byte> bytes) => _inner.Read(part, offset, bytes);
@@ -92,15 +90,13 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
         ChangesLeft = int.MaxValue;
         foreach ((StatePart part, byte[] synced) in _synced)
         {
-            byte[] content = synced;
-            foreach ((_, Func<byte[], byte[]> change) in _unsynced.Where(c => c.Part == part))
+            byte[] content = [.. synced];
+            foreach (Change change in _unsynced.Where(c => c.Part == part))
             {
-                content = random.Next(4) switch
+                if (random.Next(4) is > 0 and var fate)
                 {
-                    0 => content,
-                    1 => Torn(content, change(content), random),
-                    _ => change(content),
-                };
+                    change.Apply(ref content, tearing: fate == 1 ? random : null);
+                }
             }
             _inner.Resize(part, 0);
             _inner.Resize(part, content.Length);
@@ -137,25 +133,15 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
         return content;
     }
 
-    private static byte[] Sized(byte[] content, long bytes)
+    /// <param name="Bytes">Null: the file is resized to <paramref name="Offset"/>.</param>
+    private sealed record Change(StatePart Part, long Offset, byte[]? Bytes)
     {
-        var sized = new byte[bytes];
-        content.AsSpan(0, (int)Math.Min(content.Length, bytes)).CopyTo(sized);
-        return sized;
-    }
-
-    private static byte[] Overwritten(byte[] content, long offset, byte[] bytes)
-    {
-        byte[] result = Sized(content, Math.Max(content.Length, offset + bytes.Length));
-        bytes.CopyTo(result, offset);
-        return result;
-    }
-
-    private static byte[] Torn(byte[] before, byte[] after, Random random)
-    {
-        byte[] result = Sized(before, after.Length);
-        int until = random.Next(after.Length + 1) / 512 * 512;
-        after.AsSpan(0, until).CopyTo(result);
-        return result;
+        /// <param name="tearing">Chooses a sector of the file, from which on nothing is written.</param>
+        public void Apply(ref byte[] content, Random? tearing)
+        {
+            Array.Resize(ref content, (int)(Bytes is null ? Offset : Math.Max(content.Length, Offset + Bytes.Length)));
+            int until = tearing is null ? content.Length : tearing.Next(content.Length + 1) / 512 * 512;
+            Bytes?.AsSpan(0, (int)Math.Clamp(until - Offset, 0, Bytes.Length)).CopyTo(content.AsSpan((int)Offset));
+        }
     }
 }

@@ -25,7 +25,7 @@ public sealed class FetchSourcesTests
     }
 
     [Fact]
-    public void A_full_window_leaves_the_turn_to_others_until_something_comes()
+    public void A_full_window_passes_the_turn_to_other_sources_until_a_reply_arrives()
     {
         var sources = new FetchSources(4);
         sources.Asked(new ReplicaId(1), FetchSources.FirstWindow);
@@ -36,7 +36,7 @@ public sealed class FetchSourcesTests
     }
 
     [Fact]
-    public void The_window_grows_with_what_comes_and_halves_with_what_does_not()
+    public void The_window_grows_with_replies_and_halves_with_timeouts()
     {
         var sources = new FetchSources(4);
         var one = new ReplicaId(1);
@@ -71,7 +71,7 @@ public sealed class FetchSourcesTests
     /// Simulator seed 589: its answer had been damaged on the way, and the other holder said nothing.
     /// </summary>
     [Fact]
-    public void One_that_seemed_to_lie_is_asked_when_all_others_fail()
+    public void A_suspected_liar_is_asked_when_all_others_fail()
     {
         var sources = new FetchSources(4);
         sources.Lied(new ReplicaId(1));
@@ -80,7 +80,7 @@ public sealed class FetchSourcesTests
     }
 
     [Fact]
-    public void Whoever_failed_is_asked_again_only_when_it_is_the_only_one()
+    public void A_failed_source_is_asked_again_only_if_it_is_the_only_one()
     {
         var sources = new FetchSources(4);
         var failed = new ReplicaId(1);
@@ -92,6 +92,6 @@ public sealed class FetchSourcesTests
     [InlineData(0b1011_0000, 2, 0b0011_0000)]
     [InlineData(0b1011_0000, 9, 0b1011_0000)]
     [InlineData(0, 3, 0)]
-    public void The_lowest_bits_of_a_mask(ulong mask, int count, ulong lowest) =>
+    public void The_lowest_bits_of_a_mask_are_selected(ulong mask, int count, ulong lowest) =>
         Assert.Equal(lowest, FetchSources.Lowest(mask, count));
 }

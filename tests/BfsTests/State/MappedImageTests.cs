@@ -25,7 +25,7 @@ public sealed class MappedImageTests : IDisposable
     /// More chunks than may be plain memory are begun, those are saved, and the work goes on in all of them.
     /// </summary>
     [Fact]
-    public unsafe void What_is_beyond_the_bound_stays_when_there_is_room_again()
+    public unsafe void Pages_beyond_the_bound_keep_their_content_when_there_is_room_again()
     {
         const long Pages = Chunks * ChunkPages;
         using var disk = new StateDisk(SystemStorage.Instance, _directory);
@@ -74,7 +74,7 @@ public sealed class MappedImageTests : IDisposable
 
     /// <summary>The memory of chunks that were saved serves for others, in which nothing of them may be seen.</summary>
     [Fact]
-    public unsafe void Memory_that_was_saved_holds_nothing_where_it_is_used_again()
+    public unsafe void Memory_that_was_saved_holds_no_old_data_when_it_is_reused()
     {
         const long Pages = 40 * ChunkPages;
         using var disk = new StateDisk(SystemStorage.Instance, _directory);

@@ -30,7 +30,7 @@ public sealed class PageDigestsTests
     private static Digest[] Used(int count) => [.. Enumerable.Repeat(Digest.Read(SHA256.HashData("before"u8)), count)];
 
     [Fact]
-    public void Pages_one_behind_the_other()
+    public void Consecutive_pages_have_their_digests()
     {
         for (int count = 0; count <= MostPages; count++)
         {
@@ -42,7 +42,7 @@ public sealed class PageDigestsTests
     }
 
     [Fact]
-    public void Pages_at_any_place_in_any_order()
+    public void Pages_at_any_place_and_in_any_order_have_their_digests()
     {
         byte[] memory = RandomPages(100);
         for (int count = 0; count <= MostPages; count++)
@@ -56,7 +56,7 @@ public sealed class PageDigestsTests
 
     /// <summary>A page of zeros has the digest zero; one whose last bit is set has not.</summary>
     [Fact]
-    public void Pages_of_zeros()
+    public void Pages_of_zeros_have_the_zero_digest()
     {
         for (int count = 0; count <= MostPages; count++)
         {
@@ -76,7 +76,7 @@ public sealed class PageDigestsTests
     }
 
     [Fact]
-    public void Nothing_is_allocated()
+    public void Hashing_allocates_nothing()
     {
         byte[] memory = RandomPages(MostPages);
         Digest[] digests = new Digest[MostPages];

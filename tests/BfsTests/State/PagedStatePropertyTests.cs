@@ -25,7 +25,7 @@ public class PagedStatePropertyTests
     }
 
     [Fact]
-    public void It_behaves_like_full_copies()
+    public void The_paged_state_behaves_like_full_copies()
     {
         Config config = Config.QuickThrowOnFailure.WithMaxTest(150).WithEndSize(120);
         Check.One(config, Prop.ForAll(Sequences(), Holds));

@@ -161,7 +161,7 @@ public class PagedStateTests
 
     /// <summary>§5.1.3: a read-only execution must not change the state, not even pages recorded before.</summary>
     [Fact]
-    public void While_the_guard_is_on_a_modification_asserts()
+    public void A_modification_asserts_while_the_guard_is_on()
     {
         using var state = new PagedState(4 * PagedState.PageBytes);
         Fill(state, 1, 1);
@@ -213,7 +213,7 @@ public class PagedStateTests
     }
 
     [Fact]
-    public void Only_held_checkpoints_answer()
+    public void Only_retained_checkpoints_can_be_read()
     {
         using var state = new PagedState(4096);
         state.TakeCheckpoint(new SeqNum(128));

@@ -99,7 +99,7 @@ public sealed class ResultPagesTests : IDisposable
     }
 
     [Fact]
-    public void Of_a_damaged_page_the_digest_is_right()
+    public void A_damaged_page_has_the_right_digest()
     {
         byte[] right = _region.Read(3 * Page, Page).ToArray();
         Replication.StateCheckingTests.Memory(_state)[((First + 3) * Page) + 5] ^= 1;
@@ -127,7 +127,7 @@ public sealed class ResultPagesTests : IDisposable
     }
 
     [Fact]
-    public void What_lies_elsewhere_than_the_digests_blocks_is_hashed()
+    public void Data_that_is_not_aligned_with_the_digest_s_blocks_is_hashed()
     {
         byte[] right = new byte[(3 * Page) + 100];
         new Random(1).NextBytes(right);
@@ -151,7 +151,7 @@ public sealed class ResultPagesTests : IDisposable
     }
 
     [Fact]
-    public void Only_pages_of_the_state_in_the_order_of_the_result_can_be_said()
+    public void Only_pages_of_the_state_can_be_declared_and_only_in_the_order_of_the_result()
     {
         Assert.Throws<BfsAssertException>(() => _pages.Place(0, 17));
         Assert.Throws<BfsAssertException>(() => _pages.Place(0, -Page));

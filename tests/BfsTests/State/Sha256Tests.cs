@@ -7,7 +7,7 @@ namespace BfsTests.State;
 public sealed class Sha256Tests
 {
     [Fact]
-    public void EveryLengthHasTheDigestThatTheStandardGivesIt()
+    public void Every_length_has_the_standard_digest()
     {
         byte[] memory = new byte[70_000];
         new Random(7).NextBytes(memory);
@@ -20,10 +20,10 @@ public sealed class Sha256Tests
     }
 
     [Fact]
-    public void ADigestNeedsRoom() => Assert.ThrowsAny<ArgumentException>(() => Sha256.Hash("abc"u8, new byte[31]));
+    public void A_digest_needs_room() => Assert.ThrowsAny<ArgumentException>(() => Sha256.Hash("abc"u8, new byte[31]));
 
     [Fact]
-    public void ThreadsDoNotDisturbEachOther() =>
+    public void Threads_do_not_disturb_each_other() =>
         Parallel.For(0, 64, i =>
         {
             byte[] digest = new byte[32];

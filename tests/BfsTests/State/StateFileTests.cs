@@ -56,7 +56,7 @@ public sealed class StateFileTests : IDisposable
 
     /// <summary>Its blocks are written over by the next; a clean stop gives them back.</summary>
     [Fact]
-    public void A_journal_that_was_applied_keeps_its_place_and_says_nothing()
+    public void An_applied_journal_keeps_its_blocks_and_is_invalid()
     {
         var random = new Random(1);
         long journalBytes = 0;
@@ -444,7 +444,10 @@ public sealed class StateFileTests : IDisposable
             var random = new Random((1000 * seed) + stop);
             (byte[] before, byte[] after, bool done) = SaveTwiceAndStop(stop, random, goesOn, fillsUp);
             // The start that repairs may be stopped as well, more than once.
-            _ = OpensBeforeStop(random.Next(50), random) || OpensBeforeStop(random.Next(50), random);
+            if (!OpensBeforeStop(random.Next(50), random))
+            {
+                OpensBeforeStop(random.Next(50), random);
+            }
             using StateFile file = Open();
             byte[] found = Memory(file.State);
             Assert.NotEqual(StateFileStatus.Damaged, file.Status);
@@ -452,7 +455,14 @@ public sealed class StateFileTests : IDisposable
             Assert.Equal(0, file.PagesChecked);
             Assert.True(found.AsSpan().SequenceEqual(after) || (!done && found.AsSpan().SequenceEqual(before)));
             Assert.Equal(found.AsSpan().SequenceEqual(after) ? 2 : 1, file.SavedCheckpoint.Value);
-            _ = found.AsSpan().SequenceEqual(after) ? news++ : olds++;
+            if (found.AsSpan().SequenceEqual(after))
+            {
+                news++;
+            }
+            else
+            {
+                olds++;
+            }
             if (done)
             {
                 (seed, stop) = (seed + 1, -1);
@@ -497,7 +507,7 @@ public sealed class StateFileTests : IDisposable
 
     /// <summary>As when a replica compares all of its state while it saves.</summary>
     [Fact]
-    public void What_is_being_saved_is_written_before_its_checkpoint_is_forgotten()
+    public void A_pending_save_is_written_before_its_checkpoint_is_discarded()
     {
         byte[] expected;
         using (var disk = new FaultyDisk(_directory))
@@ -557,7 +567,7 @@ public sealed class StateFileTests : IDisposable
 
     /// <summary>Execution, checkpoints and rollbacks continue during a save, and the next save includes them.</summary>
     [Fact]
-    public void What_changes_during_a_save_is_saved_by_the_next_one()
+    public void Changes_during_a_save_are_saved_by_the_next_one()
     {
         for (int seed = 0; seed < 30; seed++)
         {
@@ -593,7 +603,7 @@ public sealed class StateFileTests : IDisposable
 
     /// <summary>A full disk stops saving, not the replica; once there is room again, nothing is lost.</summary>
     [Fact]
-    public void After_a_full_disk_saving_can_be_tried_again()
+    public void A_save_can_be_retried_after_a_full_disk()
     {
         bool failed = true;
         for (int room = 0; failed; room++)
@@ -657,7 +667,7 @@ public sealed class StateFileTests : IDisposable
     /// §4.3.2: an attacker may have saved a state under an impossible number; the right one is lower, and is saved.
     /// </summary>
     [Fact]
-    public void What_was_saved_under_a_wrong_number_does_not_keep_a_lower_checkpoint_from_being_saved()
+    public void A_save_under_a_wrong_number_does_not_prevent_saving_a_lower_checkpoint()
     {
         var random = new Random(9);
         byte[] right;

@@ -53,7 +53,10 @@ public sealed class StateMemoryTests : IDisposable
         memory.MoveTo(2 * Pages, file.MapImage(), unsaved, isCleared: page =>
         {
             // A page without a private copy shows the file's zeros.
-            copies = page < Pages - 1 ? copies : new Span<byte>((byte*)old, Pages * 4096).Count((byte)5) / 4096;
+            if (page >= Pages - 1)
+            {
+                copies = new Span<byte>((byte*)old, Pages * 4096).Count((byte)5) / 4096;
+            }
             return false;
         });
         Assert.InRange(copies, 1, 512);
@@ -62,7 +65,7 @@ public sealed class StateMemoryTests : IDisposable
 
     /// <summary>A replica serves others between the steps, however much was saved.</summary>
     [Fact]
-    public void Memory_is_given_back_by_and_by()
+    public void Memory_is_released_incrementally()
     {
         using var disk = new FaultyDisk(_directory);
         using StateFile file = StateFile.Open(disk, SizeBytes);
@@ -90,7 +93,7 @@ public sealed class StateMemoryTests : IDisposable
     [Theory]
     [InlineData(5, 5 * 4096)]
     [InlineData(50, 64 * 4096)]
-    public void What_was_modified_during_a_save_stays_in_memory(int pages, long bytes)
+    public void Pages_modified_during_a_save_stay_in_memory(int pages, long bytes)
     {
         using var disk = new FaultyDisk(_directory);
         using StateFile file = StateFile.Open(disk, SizeBytes);
@@ -156,7 +159,7 @@ public sealed class StateMemoryTests : IDisposable
     /// and there. The runs begin and end at multiples of 16 pages, as the system maps what it has of 64 KB at once.
     /// </summary>
     [Fact]
-    public void What_was_saved_is_mapped_at_once()
+    public void Saved_pages_are_mapped_at_once()
     {
         using var disk = new FaultyDisk(_directory);
         using StateFile file = StateFile.Open(disk, SizeBytes);

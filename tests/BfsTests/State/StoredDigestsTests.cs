@@ -195,7 +195,7 @@ public sealed class StoredDigestsTests : IDisposable
     [Theory]
     [InlineData(16)]
     [InlineData(64)]
-    public void A_large_state_takes_no_more_than_what_is_in_it(int terabytes)
+    public void A_large_state_takes_only_the_space_of_its_content(int terabytes)
     {
         long bytes = ((long)terabytes << 40) + (64 << 20);
         long used = Environment.WorkingSet;
@@ -239,7 +239,7 @@ public sealed class StoredDigestsTests : IDisposable
     }
 
     [Fact]
-    public void A_hole_has_no_data_and_what_was_cut_off_is_none()
+    public void A_hole_and_a_truncated_range_have_no_data()
     {
         using var file = new LongFile(Path.Combine(_directory, "long"));
         file.Resize(3 << 20);

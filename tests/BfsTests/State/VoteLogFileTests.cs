@@ -100,7 +100,7 @@ public sealed class VoteLogFileTests : IDisposable
 
     /// <summary>The system's own memory has all of it, which says nothing of the disk.</summary>
     [Fact]
-    public void After_the_disk_refused_the_next_start_is_one_after_a_power_failure()
+    public void A_start_after_a_disk_error_is_treated_as_after_a_power_failure()
     {
         using (VoteLogFile log = VoteLogFile.Open(_directory))
         {
@@ -144,7 +144,7 @@ public sealed class VoteLogFileTests : IDisposable
 
     /// <summary>While the image that it starts from is being saved, either generation alone must be enough.</summary>
     [Fact]
-    public void Two_generations_take_what_is_appended_until_one_counts()
+    public void Appends_go_to_both_generations_until_the_switch()
     {
         using (VoteLogFile log = VoteLogFile.Open(_directory))
         {
@@ -193,7 +193,7 @@ public sealed class VoteLogFileTests : IDisposable
     }
 
     [Fact]
-    public void What_an_earlier_generation_left_in_the_file_is_not_read()
+    public void Records_that_an_earlier_generation_left_in_the_file_are_not_read()
     {
         using (VoteLogFile log = VoteLogFile.Open(_directory))
         {
@@ -305,7 +305,7 @@ public sealed class VoteLogFileTests : IDisposable
 
     /// <summary>Blocks are released when no sync is waiting, and no record is lost with them.</summary>
     [Fact]
-    public void What_large_writes_needed_is_given_back_later()
+    public void The_space_of_large_writes_is_released_later()
     {
         string large = new('x', 1 << 20);
         using (VoteLogFile log = VoteLogFile.Open(_directory))

@@ -104,7 +104,7 @@ public sealed class VoteLogPowerTests
     /// Records are numbers, and a rotation carries the last three over. Processes are killed at any operation.
     /// </summary>
     [Fact]
-    public void Whatever_is_interrupted_the_log_has_no_gap_and_all_that_was_synced()
+    public void An_interrupted_log_has_no_gap_and_all_synced_records()
     {
         for (int seed = 0; seed < 300; seed++)
         {

@@ -49,7 +49,7 @@ public sealed class SessionTests
     }
 
     [Fact]
-    public void Where_nobody_lies_one_report_is_enough_and_a_stale_one_is_outnumbered()
+    public void One_report_is_enough_without_liars_and_a_stale_one_is_outnumbered()
     {
         var released = new SessionReport([s_session], []);
         Assert.Equal([s_lock], DriveSessions.Merge([s_truth], Quorums.CrashOnly(1))!.Locks);

@@ -119,7 +119,7 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("utf-8")]
     [InlineData("utf-16")]
     [InlineData("utf-16BE")]
-    public void What_editors_of_Windows_save_is_read(string encoding)
+    public void A_file_saved_by_a_Windows_editor_is_read(string encoding)
     {
         ClusterConfig made = ClusterFounder.Create(_directory, new ClusterPlan());
         string text = File.ReadAllText(_directory.ClusterFile).ReplaceLineEndings("\r\n");

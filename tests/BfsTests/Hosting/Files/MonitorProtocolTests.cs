@@ -111,7 +111,7 @@ public sealed class MonitorProtocolTests
         Assert.True(MonitorProtocol.AnswerBytes < MonitorProtocol.QueryBytes);
 
     [Fact]
-    public void Any_bytes_are_taken()
+    public void Arbitrary_bytes_never_throw()
     {
         var random = new Random(3);
         for (int i = 0; i < 20_000; i++)

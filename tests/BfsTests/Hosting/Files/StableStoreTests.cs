@@ -48,7 +48,7 @@ public sealed class StableStoreTests : IDisposable
     }
 
     [Fact]
-    public void A_write_that_is_cut_off_spoils_nothing_that_was_there_before()
+    public void A_torn_write_keeps_the_previous_content()
     {
         FileStableStore store = Open();
         for (ulong counter = 1; counter < 8; counter++)
@@ -71,7 +71,7 @@ public sealed class StableStoreTests : IDisposable
     }
 
     [Fact]
-    public void With_more_clients_it_gets_more_room_and_forgets_nothing()
+    public void The_store_grows_with_more_clients_and_keeps_its_content()
     {
         Open(10).SaveCounter(3, 17);
         long size = new FileInfo(Path).Length;

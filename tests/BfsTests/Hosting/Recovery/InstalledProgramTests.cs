@@ -45,7 +45,7 @@ public sealed class InstalledProgramTests : IDisposable
     }
 
     [Fact]
-    public void What_runs_is_installed_twice_read_only_with_a_list()
+    public void The_running_program_is_installed_twice_read_only_with_a_manifest()
     {
         Assert.Equal(InstallResult.Installed, _program.Install(_source, Manifest));
         Assert.Equal(["BfsReplica.dll", "BfsReplica.runtimeconfig.json", "runtimes/linux/native.so"],
@@ -151,7 +151,7 @@ public sealed class InstalledProgramTests : IDisposable
     [InlineData("{0} BfsReplica.dll")]
     [InlineData("{0}  ")]
     [InlineData("{0}  a\n{0}  a")]
-    public void A_list_that_is_none_is_not_taken(string text) =>
+    public void An_invalid_manifest_is_refused(string text) =>
         Assert.Null(ProgramManifest.TryParse(text.Replace("{0}", new string('a', 64), StringComparison.Ordinal)));
 
     [Fact]

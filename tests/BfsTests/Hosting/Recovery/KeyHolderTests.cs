@@ -75,7 +75,7 @@ public sealed class KeyHolderTests : IDisposable
     }
 
     [Fact]
-    public void The_named_process_has_what_a_signer_does()
+    public void The_named_process_can_use_all_functions_of_a_signer()
     {
         Start(Environment.ProcessId);
         using KeyHolderClient client = Connect();
@@ -97,7 +97,7 @@ public sealed class KeyHolderTests : IDisposable
     }
 
     [Fact]
-    public void Another_process_is_turned_away_and_named_later_let_in()
+    public void Another_process_is_refused_until_it_is_named()
     {
         KeyHolder holder = Start(Environment.ProcessId + 1);
         var e = Assert.Throws<KeyHolderException>(() =>
@@ -137,7 +137,7 @@ public sealed class KeyHolderTests : IDisposable
     }
 
     [Fact]
-    public void Without_a_holder_the_error_says_what_to_do()
+    public void The_error_for_a_missing_holder_says_what_to_do()
     {
         var e = Assert.Throws<KeyHolderException>(() => KeyHolderClient.Connect(SocketPath, PublicKey, TimeSpan.Zero));
         Assert.Contains("bfs replica start", e.Message, StringComparison.Ordinal);
@@ -145,7 +145,7 @@ public sealed class KeyHolderTests : IDisposable
 
     /// <summary>§4.2: the counter never goes back, whatever becomes of the process.</summary>
     [Fact]
-    public void The_counter_goes_on_in_the_next_life()
+    public void The_counter_continues_after_a_restart()
     {
         ulong last = 0;
         for (int life = 0; life < 3; life++)
@@ -192,7 +192,7 @@ public sealed class KeyHolderTests : IDisposable
     }
 
     [Fact]
-    public void Bytes_that_are_no_call_end_the_connection_and_nothing_else()
+    public void An_invalid_call_ends_only_its_connection()
     {
         Start(Environment.ProcessId);
         var random = new Random(5);
@@ -226,7 +226,7 @@ public sealed class KeyHolderTests : IDisposable
     }
 
     [Fact]
-    public void Heads_of_calls_and_results_are_taken_whatever_they_are()
+    public void Arbitrary_headers_of_calls_and_results_never_throw()
     {
         var random = new Random(6);
         byte[] header = new byte[KeyHolderProtocol.HeaderBytes];

@@ -333,7 +333,10 @@ public sealed class RecoveryGuardTests : IDisposable
             UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
             if (MonitorProtocol.TryReadQuery(query.Buffer, out ulong nonce))
             {
-                _ = replica == 3 && _queries.TryAdd(nonce, true);
+                if (replica == 3)
+                {
+                    _queries[nonce] = true;
+                }
                 MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica]);
                 await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
             }

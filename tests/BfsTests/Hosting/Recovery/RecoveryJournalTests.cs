@@ -46,7 +46,7 @@ public sealed class RecoveryJournalTests : IDisposable
     }
 
     [Fact]
-    public void No_file_has_no_records() => Assert.Empty(RecoveryJournal.Read(Path, out _));
+    public void A_missing_file_has_no_records() => Assert.Empty(RecoveryJournal.Read(Path, out _));
 
     /// <summary>Wherever the crash cut the last line off, the records before and after it are there.</summary>
     [Fact]

@@ -33,7 +33,7 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
     void IControlChannel.Send(ControlLine line) => _said = line;
 
     [Fact]
-    public void Its_surroundings_are_not_blamed_on_its_state()
+    public void A_failure_of_the_environment_is_not_blamed_on_the_state()
     {
         using (new UdpClient(new IPEndPoint(IPAddress.Loopback, _config.Replicas[0].Port)))
         {
@@ -52,7 +52,7 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
     }
 
     [Fact]
-    public void Damaged_files_are()
+    public void Damaged_files_are_blamed_on_the_state()
     {
         File.WriteAllBytes(_directory.StableStore(s_id), new byte[8192]);
         Assert.Equal(ControlLine.DamagedState, CauseOfFailure());
@@ -81,7 +81,14 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
     {
         string path = _directory.Replica(s_id);
         Directory.Move(path, _temp.File("disk"));
-        _ = isLink ? Directory.CreateSymbolicLink(path, _temp.File("mount point")) : Directory.CreateDirectory(path);
+        if (isLink)
+        {
+            Directory.CreateSymbolicLink(path, _temp.File("mount point"));
+        }
+        else
+        {
+            Directory.CreateDirectory(path);
+        }
 
         Assert.Contains("bfs replica start 0",
             Assert.Throws<ReplicaStartException>(() => Open(_ => new EchoService())).Message, StringComparison.Ordinal);

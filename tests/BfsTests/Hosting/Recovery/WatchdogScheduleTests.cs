@@ -68,7 +68,7 @@ public sealed class WatchdogScheduleTests
     }
 
     [Fact]
-    public void Zero_is_never_and_so_is_an_unreplicated_server()
+    public void A_period_of_zero_or_an_unreplicated_server_has_no_recoveries()
     {
         Assert.Null(WatchdogSchedule.Next(Config(4, 0), new ReplicaId(1), s_start));
         Assert.Null(WatchdogSchedule.Next(Config(1, 60, ClusterMode.NoRep), new ReplicaId(0), s_start));
@@ -80,7 +80,7 @@ public sealed class WatchdogScheduleTests
         .Select(i => (MonitorAnswer?)new MonitorAnswer { Id = i, Activity = ReplicaActivity.Active })];
 
     [Fact]
-    public void All_others_must_take_part()
+    public void A_recovery_needs_all_other_replicas_to_take_part()
     {
         var self = new ReplicaId(1);
         MonitorAnswer?[] answers = Answers();

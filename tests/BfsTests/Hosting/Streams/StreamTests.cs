@@ -434,7 +434,10 @@ public sealed class StreamTests : IDisposable
         Until(() =>
         {
             bool hasCome = to.Received.Exists(m => m.AsSpan().SequenceEqual(message));
-            _ = hasCome || from.TrySend(to, message);
+            if (!hasCome)
+            {
+                _ = from.TrySend(to, message);
+            }
             return hasCome;
         });
     }
