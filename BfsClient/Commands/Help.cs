@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
-using System.Runtime.CompilerServices;
 using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands;
@@ -10,18 +9,6 @@ namespace BfsClient.Commands;
 internal static class Help
 {
     public const string Name = "help";
-
-    private static readonly ConditionalWeakTable<Command, string> s_examples = [];
-
-    /// <param name="lines">One command per line.</param>
-    public static Command WithExamples(this Command command, string lines)
-    {
-        s_examples.Add(command, lines);
-        return command;
-    }
-
-    public static string[] ExamplesOf(Command command) =>
-        s_examples.TryGetValue(command, out string? lines) ? lines.Split('\n') : [];
 
     /// <summary>"bfs help cluster init" is "bfs cluster init --help".</summary>
     public static Command Create()
@@ -73,7 +60,7 @@ internal static class Help
             {
                 code = inner.Invoke(parseResult);
             }
-            if (ExamplesOf(parseResult.CommandResult.Command) is { Length: > 0 } lines)
+            if (Examples.Of(parseResult.CommandResult.Command) is { Length: > 0 } lines)
             {
                 output.WriteLine("Examples:");
                 foreach (string line in lines)

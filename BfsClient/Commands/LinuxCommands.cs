@@ -9,6 +9,7 @@ using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Mounts;
 using BfsClient.Commands.Replicas;
 using BfsClient.Commands.Service;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands;
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands;
 
@@ -107,7 +108,7 @@ internal static class ManualPage
 
     private static void WriteExamples(Command command, TextWriter page, string label)
     {
-        if (Help.ExamplesOf(command) is { Length: > 0 } lines)
+        if (Examples.Of(command) is { Length: > 0 } lines)
         {
             // Lines are broken, not kept as they are: some are wider than a terminal.
             string text = string.Join("\n.br\n", lines.Select(line => Escape(line.Trim())));

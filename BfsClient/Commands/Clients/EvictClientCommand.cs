@@ -2,6 +2,7 @@ using System.CommandLine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;

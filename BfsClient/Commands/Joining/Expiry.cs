@@ -1,4 +1,5 @@
 using System.Globalization;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 
 namespace BfsClient.Commands.Joining;

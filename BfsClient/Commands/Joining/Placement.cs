@@ -1,5 +1,6 @@
 using System.Net;
 using BfsClient.Commands.Machine;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;

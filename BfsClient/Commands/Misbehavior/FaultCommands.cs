@@ -1,5 +1,6 @@
 using System.CommandLine;
 using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 

@@ -1,5 +1,5 @@
+using System.Text.Json;
 using BfsClient.Commands.Relays;
-using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
@@ -51,9 +51,10 @@ internal sealed class MisbehaviorReport(ClusterConfig config, IReadOnlyList<Repl
     }
 
     public ChargeJson[] ToJson() => [.. Charges.Select(charge => new ChargeJson(charge.Accused, charge.Offense.Name(),
-        charge.IsConfirmed, StatusJson.NameOf(charge.State), charge.Count, ChargeText.TimeOf(charge.FirstNanos),
-        ChargeText.TimeOf(charge.LastNanos), ChargeText.TimeOf(charge.EndsNanos), [.. charge.Witnesses.Select(ToJson)],
-        _text.Describe(charge), charge.State == ChargeState.Ended ? null : _text.Advise(charge)))];
+        charge.IsConfirmed, JsonNamingPolicy.CamelCase.ConvertName(charge.State.ToString()), charge.Count,
+        ChargeText.TimeOf(charge.FirstNanos), ChargeText.TimeOf(charge.LastNanos), ChargeText.TimeOf(charge.EndsNanos),
+        [.. charge.Witnesses.Select(ToJson)], _text.Describe(charge),
+        charge.State == ChargeState.Ended ? null : _text.Advise(charge)))];
 
     private WitnessJson ToJson(Witness witness) => witness.Principal < config.N
         ? new WitnessJson(witness.Principal, Client: null, witness.MountPoint)

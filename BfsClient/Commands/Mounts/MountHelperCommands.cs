@@ -1,6 +1,7 @@
 using System.CommandLine;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Mounts;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using BfsClient.Commands.Machine;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 

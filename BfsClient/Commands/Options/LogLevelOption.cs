@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting.Logging;
 using Microsoft.Extensions.Logging;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 
 namespace BfsClient.Commands.Relays;

@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 

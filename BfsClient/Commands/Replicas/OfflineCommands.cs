@@ -5,6 +5,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 

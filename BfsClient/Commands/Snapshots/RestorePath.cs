@@ -1,4 +1,5 @@
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Snapshots;

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 

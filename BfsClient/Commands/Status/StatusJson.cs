@@ -17,7 +17,7 @@ internal static class StatusJson
     public static string Write(ClusterStatus status) =>
         JsonSerializer.Serialize(Cluster(status), StatusJsonContext.Default.ClusterJson);
 
-    public static string NameOf(Enum value) => JsonNamingPolicy.CamelCase.ConvertName(value.ToString());
+    private static string NameOf(Enum value) => JsonNamingPolicy.CamelCase.ConvertName(value.ToString());
 
     private static ClusterJson Cluster(ClusterStatus status)
     {

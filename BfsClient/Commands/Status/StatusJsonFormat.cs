@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using BfsClient.Commands.Misbehavior;
 
 namespace BfsClient.Commands.Status;
 
@@ -12,15 +13,6 @@ internal sealed record ClusterJson(int N, int F, string? Tolerates, string? Cave
 internal sealed record CheckJson(string Name, string Level, string Cause, string? Remedy);
 
 internal sealed record UsageJson(long SizeBytes, long UsedBytes, long AvailableBytes, long Inodes, long UsedInodes);
-
-internal sealed record ChargeJson(int Replica, string Kind, bool Confirmed, string State, long Count,
-    DateTimeOffset First, DateTimeOffset Last, DateTimeOffset Ends, WitnessJson[] Witnesses, string Text,
-    string? Remedy);
-
-internal sealed record WitnessJson(
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Replica,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Client,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? MountPoint);
 
 internal sealed record ClocksJson(double? SkewSeconds, double? LocalAheadSeconds, double? AgreedAheadSeconds);
 

@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using BfsClient.Commands;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 
 namespace BfsTests.Commands;
 
@@ -177,7 +178,7 @@ public sealed partial class CommandLineTests : IDisposable
         Assert.Contains("Use the drive:\n  mount ", help, StringComparison.Ordinal);
         Assert.All(["bfs cluster init", "bfs cluster create --hosts a.example,", "bfs join ", "bfs client invite "],
             example => Assert.Contains("\n  " + example, help, StringComparison.Ordinal));
-        Assert.All(Help.ExamplesOf(_root).Where(line => line is ['b', ..]), line =>
+        Assert.All(Examples.Of(_root).Where(line => line is ['b', ..]), line =>
             Assert.Empty(CommandTree.Parse(_root, line.Split('#')[0].Trim().Split(' ')[1..]).Errors));
     }
 

@@ -1,4 +1,4 @@
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>The failure of a wrong command line, which has an exit code of its own.</summary>
 internal static class UsageError
