@@ -400,12 +400,16 @@ public sealed class UdpTransportTests
         {
             loop.AddClient(new Expectant());
         }
-        loop.AddTimer(TimeSpan.FromMilliseconds(20), () =>
+        void Note(string happened)
         {
-            log.Add("timer");
-            loop.Stop();
-        });
-        var poster = new Thread(() => loop.Post(() => log.Add("posted")));
+            log.Add(happened);
+            if (log.Count == 2)
+            {
+                loop.Stop();
+            }
+        }
+        loop.AddTimer(TimeSpan.FromMilliseconds(20), () => Note("timer"));
+        var poster = new Thread(() => loop.Post(() => Note("posted")));
         poster.Start();
         loop.Run();
         poster.Join();
