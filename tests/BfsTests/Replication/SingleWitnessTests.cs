@@ -23,7 +23,7 @@ public sealed class SingleWitnessTests
         using var a = new AdministeredCluster(adjust: c => c with { KeyRefreshMillis = 0 });
         a.Work(2);
         a.Cluster.Filter = (to, _, message) =>
-            !(isLeftOut && to == 3 && AdministeredCluster.Tag(message) == MessageTag.PrePrepare);
+            !(isLeftOut && to == 3 && message.Tag() == MessageTag.PrePrepare);
         for (int i = 0; i < 100; i++)
         {
             a.Pass(400_000, 20_000);

@@ -25,14 +25,14 @@ public sealed class StalledEstimationTests
             a.Add(kind: RequestKind.Durable);
             a.Pass(100_000);
         }
-        a.Cluster.Filter = (to, _, m) => to != 2 && Tag(m) != MessageTag.Checkpoint;
+        a.Cluster.Filter = (to, _, m) => to != 2 && m.Tag() != MessageTag.Checkpoint;
         a.Cluster.Logs[3].SyncWanted = _ => { };
         a.Add(client: 1);
         a.Pass(50_000);
         Assert.Equal(0, a.Replicas[1].LastCommitted.Value % Period);
         a.FailPower(0, 3);
         // Replica 2 would prepare the batch if replica 1 passed its proposal on.
-        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.PrePrepare || BitConverter.ToInt64(m, 8) > 0;
+        a.Cluster.Filter = (_, _, m) => m.Tag() != MessageTag.PrePrepare || BitConverter.ToInt64(m, 8) > 0;
         a.Restart(recovering, recover: true);
         a.Boot(3);
         Assert.True(a.Add(kind: RequestKind.Durable) is not null, a.ToString());
