@@ -23,7 +23,7 @@ and sees this machine's files read-only, so run ./test.sh once before: it instal
   --help           this text
 
 Example:
-  scripts/kernel-trial.sh -- -class BfsTests.Fuse.MountedWorkTests
+  scripts/kernel-trial.sh -- -class BfsTests.Mounted.InProcess.MountedWorkTests
 END
 }
 
