@@ -195,7 +195,7 @@ public sealed class ClientCacheTests : IDisposable
             byte[] result = _mount.Execute(Ops.Lookup(directory, $"name{i}").By(1000));
             Assert.Equal(i < 50 ? Errno.Ok : Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.Equal(1, _drive.Own.Log.Count);
+        Assert.Single(_drive.Own.Log);
     }
 
     /// <summary>Of a large one, parts come with every few names; if there is no room for all, none do.</summary>
@@ -240,9 +240,9 @@ public sealed class ClientCacheTests : IDisposable
             byte[] result = _mount.Execute(Ops.Lookup(directory, $"other{i}"));
             Assert.Equal(Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.Equal(0, _drive.Own.Log.Count);
+        Assert.Empty(_drive.Own.Log);
         Assert.Equal(Errno.Ok, Ops.StatusOf(_mount.Execute(Ops.Lookup(directory, "name0"))));
-        Assert.Equal(1, _drive.Own.Log.Count);
+        Assert.Single(_drive.Own.Log);
     }
 
     /// <summary>

@@ -37,7 +37,7 @@ public sealed class KernelDentriesTests : IDisposable
         _mount.Operations.Clear();
         _mount.Open(file);
         _mount.Open(file);
-        Assert.Equal(1, _mount.Operations.Count);
+        Assert.Single(_mount.Operations);
     }
 
     [Fact]
