@@ -9,7 +9,7 @@ internal sealed class RollCall(ReplicaId self, int n)
     private const long PatienceMicros = 10_000_000;
 
     private ulong _heard = 1UL << self.Value;
-    private long _startMicros;
+    private long? _startMicros;
 
     public bool IsComplete => _heard == (1UL << n) - 1;
 
@@ -21,10 +21,14 @@ internal sealed class RollCall(ReplicaId self, int n)
     /// Whether changes that nobody vouches for may lead to a survivor. Anybody can present signed changes that were
     /// never executed, so they must concern a silent replica, and retire none that has answered.
     /// </summary>
-    public bool MayExplainSilence(IReadOnlyList<MemberChange> changes, long nowMicros) =>
-        nowMicros - _startMicros >= PatienceMicros
-        && changes.Any(change => (change.IsOfReplica || change.Kind == ChangeKind.Address) && !HasAnswered(change))
-        && !changes.Any(change => change.IsOfReplica && HasAnswered(change));
+    public bool MayExplainSilence(IReadOnlyList<MemberChange> changes, long nowMicros)
+    {
+        // A replica that recovers begins to listen later, without a start.
+        _startMicros ??= nowMicros;
+        return nowMicros - _startMicros >= PatienceMicros
+            && changes.Any(change => (change.IsOfReplica || change.Kind == ChangeKind.Address) && !HasAnswered(change))
+            && !changes.Any(change => change.IsOfReplica && HasAnswered(change));
+    }
 
     private bool HasAnswered(MemberChange change) => (_heard & (1UL << change.Principal)) != 0;
 }

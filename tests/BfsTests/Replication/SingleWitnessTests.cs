@@ -93,6 +93,16 @@ public sealed class SingleWitnessTests
         AssertCounter(a, 22);
     }
 
+    /// <summary>A replica that begins with a recovery does not start the roll call.</summary>
+    [Fact]
+    public void A_roll_call_that_was_not_started_waits_for_silent_replicas_too()
+    {
+        var rollCall = new RollCall(new ReplicaId(0), n: 4);
+        MemberChange[] changes = [AdministeredCluster.Replacement(Survivor, InMemoryCluster.NewKeyPair())];
+        Assert.False(rollCall.MayExplainSilence(changes, 100 * Second));
+        Assert.True(rollCall.MayExplainSilence(changes, 110 * Second));
+    }
+
     /// <summary>A replica that loses its log twice stays non-voting while the cluster is idle.</summary>
     [Theory]
     [InlineData(true)]
