@@ -113,6 +113,12 @@ build() {
   fi
   for project in "${projects[@]}"; do
     dotnet build "tests/$project" -c Release --nologo -v quiet || return
+    # Otherwise ./bfs would build again, and replace the programs under running tests.
+    case $project in
+      BfsComparisonTests) touch "$COMPARISON_STAMP" ;;
+      BfsBenchTests) touch "$BFS_STAMP" "$BENCH_STAMP" ;;
+      *) touch "$BFS_STAMP" ;;
+    esac
   done
 }
 
