@@ -12,7 +12,7 @@ namespace BfsTests.Fuse;
 /// A mount that takes encoded operations and encodes its results, so that these can be compared with the drive's byte
 /// for byte.
 /// </summary>
-internal sealed class EncodedMount 
+internal sealed class EncodedMount
 {
     private readonly Dictionary<ulong, int> _writing = [];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];

@@ -16,7 +16,7 @@ public sealed class ListingPrefetchTests : IDisposable
 
     public ListingPrefetchTests()
     {
-        _fixture = new LoopMount( clock: () => _nowMicros);
+        _fixture = new LoopMount(clock: () => _nowMicros);
         // So that the root directory is not cached.
         _fixture.Files.Release(_fixture.Create("a"));
         _nowMicros += 2_000_000;

@@ -20,7 +20,7 @@ public sealed class RoundTripTests : IDisposable
     public RoundTripTests()
     {
         // The clock stands still: coalescing and TTLs must not depend on the test's speed.
-        _fixture = new LoopMount( clock: () => 0, timers: false);
+        _fixture = new LoopMount(clock: () => 0, timers: false);
         _kernel = new TestKernel(_fixture);
     }
 
