@@ -7,7 +7,6 @@ namespace BfsTests.Mounted;
 public sealed class BulkDriveTests : ClusterTest
 {
     [Fact]
-    [Trait("Category", "Long")]
     public void A_large_file_takes_few_requests_and_outlives_the_primary_and_a_crash_of_all()
     {
         string drive = Cluster.Start("--size", "256M").Mount(), local = Cluster.PathOf("local");

@@ -35,7 +35,6 @@ public sealed class CrashOnlyTests : ClusterTest
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void A_replica_whose_log_is_damaged_forms_no_majority_with_one_that_missed_a_sync()
     {
         string drive = Cluster.Start("--size", "64M", "--tolerate", "crashes").Mount("drive", "-o", "sync");
@@ -60,7 +59,6 @@ public sealed class CrashOnlyTests : ClusterTest
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void One_directory_gives_back_the_files_without_a_cluster_file()
     {
         string drive = Cluster.Start("--size", "64M", "--tolerate", "crashes").Mount();

@@ -43,7 +43,6 @@ public sealed class MemberChangeTests : ClusterTest
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void Replicas_get_new_keys_on_the_same_machine_and_root_mounts_for_a_user()
     {
         SkipUnlessRoot("can mount for another user");

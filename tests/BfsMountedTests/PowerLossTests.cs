@@ -24,7 +24,6 @@ public sealed class PowerLossTests : ClusterTest
     }
 
     [LoopDisksFact]
-    [Trait("Category", "Long")]
     public void Synced_and_unmounted_writes_outlast_any_number_of_power_failures()
     {
         LoopDisks disks = StartOnDisks();

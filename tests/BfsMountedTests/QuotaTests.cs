@@ -113,7 +113,6 @@ public sealed class QuotaTests : ClusterTest
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void A_limited_directory_shows_its_limit_and_survives_restarts()
     {
         Use(BorrowDrive(Options));

@@ -128,7 +128,6 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
     /// Damage that no checkpoint knows of cannot be named; replaying the log repairs it all the same.
     /// </summary>
     [Fact]
-    [Trait("Category", "Long")]
     public void Damaged_memory_above_the_last_checkpoint_is_repaired()
     {
         string drive = Cluster.Start("--size", "256M").Mount();

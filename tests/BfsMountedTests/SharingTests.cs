@@ -62,7 +62,6 @@ public sealed class SharingTests : ClusterTest
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void Names_and_sizes_are_current_and_open_files_outlive_their_names()
     {
         (string first, string second) = BorrowTwoDrives();

@@ -35,7 +35,6 @@ public sealed class StoredClusterTests : ClusterTest
     [InlineData("b27a0fb-clean.tar.xz")]
     [InlineData("8c01875-clean.tar.xz")]
     [InlineData("e3d3de78-clean.tar.xz")]
-    [Trait("Category", "Long")]
     public void A_drive_that_a_release_stopped_cleanly_opens_whole(string stored) => OpenWhole(stored, rebooted: true);
 
     [Theory]
@@ -69,7 +68,6 @@ public sealed class StoredClusterTests : ClusterTest
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    [Trait("Category", "Long")]
     public void A_cluster_that_log_replay_had_stopped_starts(bool rebooted)
     {
         string drive = Open("8c01875-diverged.tar.xz", rebooted, "--client", "1026");
@@ -82,7 +80,6 @@ public sealed class StoredClusterTests : ClusterTest
     /// Stopping such a cluster, the release discarded the batches that follow the image. The operator accepts that.
     /// </summary>
     [Fact]
-    [Trait("Category", "Long")]
     public void A_cluster_whose_logs_begin_above_its_images_goes_on_from_the_images()
     {
         Unpack("8c01875-stranded.tar.xz");
@@ -95,7 +92,6 @@ public sealed class StoredClusterTests : ClusterTest
 
     /// <summary>The release confirmed a revocation before it was durable, and then accepted no other change.</summary>
     [Fact]
-    [Trait("Category", "Long")]
     public void A_revocation_that_a_power_failure_undid_is_ordered_again()
     {
         string drive = Open("8c01875-unrevoked.tar.xz", rebooted: true, "--client", "1026");
@@ -110,7 +106,6 @@ public sealed class StoredClusterTests : ClusterTest
     /// had refused and removed such: its log is executed as it did that.
     /// </summary>
     [Fact]
-    [Trait("Category", "Long")]
     public void A_log_of_an_earlier_build_is_executed_by_its_rules()
     {
         Unpack("rules1-killed.tar.gz");
