@@ -76,7 +76,8 @@ internal static class SnapshotText
         table.Columns[0].NoWrap();
         foreach (SnapshotInfo one in list.Snapshots)
         {
-            string note = one.MissesMount ? " (misses a mount)" : "", atLeast = one.IsCounted ? "" : "at least ";
+            string note = one.MissesMount ? " (misses a mount)" : "";
+            string atLeast = one.IsCounted ? "" : "at least ";
             table.AddRow(UserText.Markup(one.Name), one.IsPending ? "being taken" : Time(one.Time) + note,
                 one.Periods == SnapshotPeriods.None ? "manual" : string.Join(", ", Periods(one)),
                 one.ProtectedNanos > 0 ? Protection(one) : "",

@@ -63,10 +63,14 @@ public readonly record struct PageInode(uint Number, string? Path, bool IsDirect
     /// <summary>For people, like <c>inode 17 (/src/main.c)</c>.</summary>
     public override string ToString()
     {
-        string unlinked = IsDirectory ? "open-unlinked directory " : "open-unlinked file ";
         string path = Path ?? (IsOpenUnlinked ? "no name" : "unreadable path");
-        return (IsUnreadable ? "unreadable " : "") + (IsOpenUnlinked ? unlinked : "")
-            + $"inode {Number.ToString(CultureInfo.InvariantCulture)} ({path})";
+        string text = $"inode {Number.ToString(CultureInfo.InvariantCulture)} ({path})";
+        if (IsOpenUnlinked)
+        {
+            string kind = IsDirectory ? "directory" : "file";
+            text = $"open-unlinked {kind} {text}";
+        }
+        return IsUnreadable ? $"unreadable {text}" : text;
     }
 }
 

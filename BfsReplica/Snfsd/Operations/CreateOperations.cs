@@ -69,8 +69,11 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.EINVAL;
         }
-        return device && !caller.MayMakeDevice(type, rdev)
-            ? Errno.EPERM : MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, caller, ref body);
+        if (device && !caller.MayMakeDevice(type, rdev))
+        {
+            return Errno.EPERM;
+        }
+        return MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, caller, ref body);
     }
 
     public Errno Mkdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)

@@ -356,12 +356,16 @@ internal sealed class ModelFileSystem
 
     public Errno ReleaseOrphan(ModelNode node)
     {
-        Errno status = First(node.Gone ? Errno.ESTALE : Errno.Ok, node.Orphan == Client ? Errno.Ok : Errno.EINVAL);
-        if (status == Errno.Ok)
+        if (node.Gone)
         {
-            LetGo(node);
+            return Errno.ESTALE;
         }
-        return status;
+        if (node.Orphan != Client)
+        {
+            return Errno.EINVAL;
+        }
+        LetGo(node);
+        return Errno.Ok;
     }
 
     public void ReclaimOrphans()
