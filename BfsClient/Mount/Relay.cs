@@ -107,10 +107,7 @@ public sealed class Relay : IDisposable
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
         error = _front.Start();
-        while (error.Length == 0 && _front is { IsServing: true, IsUsable: false })
-        {
-            _loop.RunOnce();
-        }
+        RunWhile(() => error.Length == 0 && _front is { IsServing: true, IsUsable: false });
         if (error.Length > 0 || _front.IsUsable)
         {
             return new MountResult(error);
@@ -119,7 +116,7 @@ public sealed class Relay : IDisposable
     }
 
     /// <summary>For a drive of a cluster, between <see cref="Mount"/> and <see cref="Run"/>.</summary>
-    internal RelayMonitor StartMonitor(SessionTicket ticket, AccusationLog accusations) =>
+    internal RelayMonitor CreateMonitor(SessionTicket ticket, AccusationLog accusations) =>
         new(_loop, _cluster!, _stack, _front!, _options.MountPoint, _options.Mount.Snapshot, ticket,
             new WaitLog(_options.MountPoint, line => Warn?.Invoke(line), line => Inform?.Invoke(line)), accusations);
 
@@ -128,10 +125,7 @@ public sealed class Relay : IDisposable
     {
         try
         {
-            while (_front!.IsServing)
-            {
-                _loop.RunOnce();
-            }
+            RunWhile(() => _front!.IsServing);
             return _cluster?.Failure is { } failure ? new MountResult(failure) : Drain();
         }
         catch (UntrustedStateException e)
@@ -142,6 +136,14 @@ public sealed class Relay : IDisposable
         }
     }
 
+    private void RunWhile(Func<bool> condition)
+    {
+        while (condition())
+        {
+            _loop.RunOnce();
+        }
+    }
+
     private MountResult Drain()
     {
         // No close or fsync can report the writes that fail from now on.
@@ -149,16 +151,10 @@ public sealed class Relay : IDisposable
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
         // Dirty data may still be delayed to coalesce.
-        while ((_stack.BackgroundOperations > 0 || _stack.DirtyBytes > 0) && !late)
-        {
-            _loop.RunOnce();
-        }
+        RunWhile(() => (_stack.BackgroundOperations > 0 || _stack.DirtyBytes > 0) && !late);
         AwaitSync();
         ValueTask closing = _stack.CloseAsync();
-        while (!closing.IsCompleted && !late)
-        {
-            _loop.RunOnce();
-        }
+        RunWhile(() => !closing.IsCompleted && !late);
         if (_stack.DirtyBytes > 0)
         {
             return new MountResult($"the replicas did not confirm the last {_stack.DirtyBytes} bytes written");
@@ -231,10 +227,7 @@ public sealed class Relay : IDisposable
         bool late = false;
         _loop.AddTimer(s_syncTimeout, () => late = true);
         ValueTask<Errno> syncing = _stack.Files.WriteBackAsync();
-        while (!syncing.IsCompleted && !late)
-        {
-            _loop.RunOnce();
-        }
+        RunWhile(() => !syncing.IsCompleted && !late);
         if (!syncing.IsCompleted || syncing.Result != Errno.Ok)
         {
             Warn?.Invoke("the replicas did not confirm that the last changes are durable");
@@ -248,10 +241,7 @@ public sealed class Relay : IDisposable
     {
         ValueTask<Outcome<FileAttributes>> asking =
             _stack.Files.GetAttrAsync(new Caller(_options.Mount.Uid ?? 0, 0), _stack.Root);
-        while (!asking.IsCompleted)
-        {
-            _loop.RunOnce();
-        }
+        RunWhile(() => !asking.IsCompleted);
         Outcome<FileAttributes> root = asking.Result;
         return root.Failed ? root.Error
             : new Caller(_options.Mount.Uid ?? root.Value.Uid, _options.Mount.Gid ?? root.Value.Gid);
@@ -263,10 +253,7 @@ public sealed class Relay : IDisposable
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.ConnectMillis), () => late = true);
         NoteStatus(_stack.StartAsync());
-        while (status is null && !late)
-        {
-            _loop.RunOnce();
-        }
+        RunWhile(() => status is null && !late);
         return _cluster?.Failure ?? status switch
         {
             Errno.Ok => "",

@@ -9,30 +9,19 @@ namespace BfsClient.Mount;
 /// Makes a mounted relay's work visible: takes snapshots, logs long waits and the replicas' misbehavior, and sends
 /// beacons. It runs on the loop, which never blocks, so it works while the drive hangs.
 /// </summary>
-internal sealed class RelayMonitor
+internal sealed class RelayMonitor(EventLoop loop, ClusterInvoker cluster, MountStack stack, IFrontEnd front,
+    string mountPoint, string? snapshot, SessionTicket ticket, WaitLog waitLog, AccusationLog accusations)
 {
     private const int MaxWaitingListed = 50;
 
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
 
-    private readonly EventLoop _loop;
-    private readonly ClusterInvoker _cluster;
-    private readonly MountStack _stack;
-    private readonly IFrontEnd _front;
-    private readonly string _mountPoint;
-    private readonly WaitWatch _waits;
-    private readonly WaitLog _waitLog;
-    private readonly AccusationLog _accusations;
-    private readonly BeaconSender _beacons;
+    private readonly WaitWatch _waits = new(cluster, stack, front, ticket);
+    private readonly BeaconSender _beacons = new(ticket, Environment.MachineName, mountPoint, snapshot);
     private readonly long _startMicros = CallCounters.NowMicros;
 
-    public RelayMonitor(EventLoop loop, ClusterInvoker cluster, MountStack stack, IFrontEnd front, string mountPoint,
-        string? snapshot, SessionTicket ticket, WaitLog waitLog, AccusationLog accusations)
+    public void Start()
     {
-        (_loop, _cluster, _stack, _front, _mountPoint) = (loop, cluster, stack, front, mountPoint);
-        (_waitLog, _accusations) = (waitLog, accusations);
-        _waits = new WaitWatch(cluster, stack, front, ticket);
-        _beacons = new BeaconSender(ticket, Environment.MachineName, mountPoint, snapshot);
         SendBeacons();
         loop.AddTimer(s_interval, OnSecond);
     }
@@ -41,50 +30,50 @@ internal sealed class RelayMonitor
     public Task<RelaySnapshot> SnapshotAsync()
     {
         var taken = new TaskCompletionSource<RelaySnapshot>(TaskCreationOptions.RunContinuationsAsynchronously);
-        _loop.Post(() => taken.SetResult(Snapshot()));
+        loop.Post(() => taken.SetResult(Snapshot()));
         return taken.Task;
     }
 
     /// <summary>Tells the replicas that the drive is unmounted, after the loop has ended.</summary>
-    public void End() => _beacons.End(_cluster.Members, _cluster.KeyCounter);
+    public void End() => _beacons.End(cluster.Members, cluster.KeyCounter);
 
     private void SendBeacons()
     {
-        _ = _beacons.SendAsync(_cluster.Members, _cluster.KeyCounter, isMounted: true);
-        _loop.AddTimer(BeaconSender.Interval, SendBeacons);
+        _ = _beacons.SendAsync(cluster.Members, cluster.KeyCounter, isMounted: true);
+        loop.AddTimer(BeaconSender.Interval, SendBeacons);
     }
 
     private void OnSecond()
     {
         long now = CallCounters.NowMicros;
         _waits.Sample(now);
-        _waitLog.Update(_waits.Waiting(now), now);
-        _accusations.Write(_cluster.Accusations, _loop.Now.WallNanos);
-        _loop.AddTimer(s_interval, OnSecond);
+        waitLog.Update(_waits.Waiting(now), now);
+        accusations.Write(cluster.Accusations, loop.Now.WallNanos);
+        loop.AddTimer(s_interval, OnSecond);
     }
 
     private RelaySnapshot Snapshot()
     {
         long now = CallCounters.NowMicros;
         IReadOnlyList<WaitingCall> waiting = _waits.Waiting(now);
-        CallCounters counters = _front.Counters;
+        CallCounters counters = front.Counters;
         return new RelaySnapshot
         {
-            Client = _cluster.Id.Value,
-            MountPoint = _mountPoint,
+            Client = cluster.Id.Value,
+            MountPoint = mountPoint,
             Pid = Environment.ProcessId,
             UptimeMicros = now - _startMicros,
             Operations = counters.Copy(),
             BytesRead = counters.BytesRead,
             BytesWritten = counters.BytesWritten,
-            DirtyBytes = _stack.DirtyBytes,
+            DirtyBytes = stack.DirtyBytes,
             CacheHits = counters.CacheHits,
             CacheMisses = counters.CacheMisses,
-            HasDelegation = _stack.Mutator.HasDelegation,
-            CallsInProgress = _front.Pending.Count(),
+            HasDelegation = stack.Mutator.HasDelegation,
+            CallsInProgress = front.Pending.Count(),
             WaitingCalls = waiting.Count,
             Waiting = [.. waiting.Take(MaxWaitingListed)],
-            Misbehavior = _cluster.Accusations,
+            Misbehavior = cluster.Accusations,
         };
     }
 }

@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>
-/// The released form of <see cref="Vfs.IVfsOperations"/>, which describes the operations. Members that only one release
+/// The released form of <see cref="Vfs.FileOperations"/>, which describes the operations. Members that only one release
 /// has have a default implementation.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]

@@ -191,7 +191,7 @@ public sealed class RemoteFileSystem : IFileOperations
 
     public bool TryPeekEntry(OpenFile directory, out DirectoryEntry entry) => _files.TryPeekEntry(directory, out entry);
 
-    public void NextEntry(OpenFile directory) => _files.NextEntry(directory);
+    public void NextEntry(OpenFile directory) => directory.NextEntry();
 
     public ValueTask<Outcome<DriveStatistics>> StatfsAsync(in Caller caller, FileHandle file) =>
         _files.StatfsAsync(caller, file);

@@ -9,26 +9,24 @@ using BfsCore.Hosting.Sessions;
 
 namespace BfsClient.Commands.Activity;
 
-/// <summary>bfs sessions.</summary>
 internal static class SessionsCommand
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1.5);
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> json = new("--json") { Description = "One JSON object, for programs" };
         var command = new Command("sessions", "Show which clients have the drive mounted, and who holds locks or a "
             + "delegation. Works on any machine with the key of a client or a replica, and disturbs no mount.")
         {
-            cluster, json,
+            Cli.ClusterOption(), json,
         }.WithExamples("""
             bfs sessions
             bfs sessions --json | jq '.locks[] | select(.path == "/db/main.sqlite")'
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             List<string> warnings = [];
             SessionList list = parsed.GetValue(json) ? Ask(directory, warnings)
                 : Busy.While("asking the replicas", () => Ask(directory, warnings));
@@ -41,7 +39,6 @@ internal static class SessionsCommand
                 SessionText.Write(Output.Rich, list);
             }
             warnings.ForEach(Output.Warn);
-            return 0;
         });
         return command;
     }

@@ -12,7 +12,6 @@ using Spectre.Console;
 
 namespace BfsClient.Commands.Activity;
 
-/// <summary>bfs top.</summary>
 internal static class TopCommand
 {
     private const double MinSeconds = 0.1;
@@ -22,12 +21,7 @@ internal static class TopCommand
 
     public static Command Create()
     {
-        Argument<string> path = new("DIR")
-        {
-            Description = "The mount point, or any path on the drive (default: the only mounted drive)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        Option<string> cluster = Cli.ClusterOption();
+        Argument<string> path = Cli.DriveArgument();
         Option<bool> json = new("--json") { Description = "A JSON object for each interval, one a line" };
         Option<int?> count = new("--count", "-n")
         {
@@ -43,7 +37,7 @@ internal static class TopCommand
         var command = new Command("top", "Show what a mount on this machine is doing: operations, bytes, latency, "
             + "cache hits, and which calls wait for what. Works while the drive hangs. Ctrl-C ends it.")
         {
-            path, cluster, json, count, interval,
+            path, Cli.ClusterOption(), json, count, interval,
         }.WithExamples($"""
             bfs top
             bfs top {(OperatingSystem.IsWindows() ? "B:" : "~/bfs")} --interval 0.5
@@ -58,7 +52,7 @@ internal static class TopCommand
                 throw UsageError.Of($"--count {samples} must be at least 1");
             }
             (ClusterDirectory directory, RunningRelay relay) =
-                MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed, cluster));
+                MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed));
             // A working directory on the drive would keep it busy.
             Directory.SetCurrentDirectory(Path.GetPathRoot(Environment.SystemDirectory) is [_, ..] root ? root : "/");
             using var stop = new CancellationTokenSource();
@@ -69,7 +63,6 @@ internal static class TopCommand
                 stop.Cancel();
             });
             Show(Samples(directory, relay, period, stop.Token).Take(samples), parsed.GetValue(json));
-            return 0;
         });
         return command;
     }

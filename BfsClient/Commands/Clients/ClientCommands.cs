@@ -23,23 +23,19 @@ internal static class ClientCommands
 
     private static Command Add()
     {
-        Option<string> cluster = Cli.ClusterOption();
         ClientTermsOptions terms = new();
         PublicKeyOption publicKey = new();
         GuardOptions guard = new();
         Command command = new Command("add", "Admit another machine that mounts the drive, by its public key or with a "
-            + "key that is made here. The drive stays in use.").WithExamples("""
+            + "key that is made here. The drive stays in use.") { terms, publicKey, guard, Cli.ClusterOption() }
+            .WithExamples("""
             bfs client add
             bfs client add --name laptop --uid 1000 --public-key bfs-key-...
             bfs client add --name laptop --uid anna --gid anna --gid users --dry-run
             """);
-        terms.AddTo(command);
-        publicKey.AddTo(command);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             byte[]? given = publicKey.In(parsed);
             Func<ClientId, MemberChange> draftFor = terms.In(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
@@ -49,58 +45,48 @@ internal static class ClientCommands
             {
                 Output.Warn($"warning: {clash}; commands will need the new client's number, {place.Value}");
             }
-            if (PublicKeyOption.Admit(changes, draft, given, directory.ClientKey(place)) is { } made)
-            {
-                ChangeReport.Print(directory, changes.Members, made);
-            }
-            return 0;
+            changes.Report(PublicKeyOption.Admit(changes, draft, given, directory.ClientKey(place)));
         });
         return command;
     }
 
     private static Command List()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> json = new("--json") { Description = "Print JSON, for scripts" };
         Command command = new Command("list", "Show all clients and open invitations, and whose keys are on this "
-            + "machine.") { json, cluster }.WithExamples("""
+            + "machine.") { json, Cli.ClusterOption() }.WithExamples("""
             bfs client list
             bfs client list --json
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             MemberChanges? changes = config.HasAdministrators ? new MemberChanges(directory) : null;
             new MemberLists(directory, changes?.Members ?? config)
                 .PrintClients(parsed.GetValue(json), changes?.NowNanos ?? 0);
-            return 0;
         });
         return command;
     }
 
     private static Command Revoke()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string> client = new("CLIENT") { Description = "The client's name or number, as in bfs client list" };
         GuardOptions guard = new();
         Command command = new Command("revoke", "Take the drive away from a client: its programs get \"Permission "
-            + "denied\" at once. That cannot be undone; add another client instead.") { client }.WithExamples("""
+            + "denied\" at once. That cannot be undone; add another client instead.")
+        {
+            client, guard, Cli.ClusterOption(),
+        }.WithExamples("""
             bfs client revoke laptop --dry-run
             bfs client revoke 1027
             """);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             ClientId id = ClientNames.Find(changes.Members, parsed.GetValue(client)!);
-            if (changes.Make(new MemberChange { Number = 0, Principal = id.Value }) is { } made)
-            {
-                ChangeReport.Print(directory, changes.Members, made);
-            }
-            return 0;
+            changes.Report(changes.Make(new MemberChange { Number = 0, Principal = id.Value }));
         });
         return command;
     }

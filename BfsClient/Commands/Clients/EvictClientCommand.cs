@@ -15,23 +15,19 @@ internal static class EvictClientCommand
 {
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string> client = new("CLIENT") { Description = "The client's name or number, as in bfs sessions" };
         GuardOptions guard = new();
         Command command = new Command("evict", "End a client's session at once: free its locks, its delegation and its "
             + "removed files. If its mount still runs, that gives I/O errors from now on. The client may mount again.")
         {
-            client,
+            client, guard, Cli.ClusterOption(),
         }.WithExamples("""
             bfs client evict laptop --dry-run
             bfs client evict 1027
             """);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            Evict(Cli.Directory(parsed, cluster), parsed.GetValue(client)!, guard.In(parsed));
-            return 0;
+            Evict(Cli.Directory(parsed), parsed.GetValue(client)!, guard.In(parsed));
         });
         return command;
     }
@@ -52,9 +48,6 @@ internal static class EvictClientCommand
             throw new CommandException($"evicting needs protocol version {EvictCommand.FirstVersion}, and too few "
                 + "replicas report that: see bfs status, and upgrade all of them");
         }
-        if (changes.Make(ChangeOf.Command(new EvictCommand(id).Encode())) is { } made)
-        {
-            ChangeReport.Print(directory, changes.Members, made);
-        }
+        changes.Report(changes.Make(ChangeOf.Command(new EvictCommand(id).Encode())));
     }
 }

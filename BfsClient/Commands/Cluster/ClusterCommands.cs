@@ -31,27 +31,24 @@ internal static class ClusterCommands
 
     private static Command Fingerprint()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Command command = new Command("fingerprint", "Print the fingerprint of this machine's cluster file, which must "
-            + "be the same on all machines.") { cluster }.WithExamples("""
+            + "be the same on all machines.") { Cli.ClusterOption() }.WithExamples("""
             bfs cluster fingerprint
             """);
         command.SetAction(parsed =>
         {
-            Output.Say(ClusterFingerprint.Text(ClusterFile.Read(Cli.Directory(parsed, cluster).ClusterFile)));
-            return 0;
+            Output.Say(ClusterFingerprint.Text(ClusterFile.Read(Cli.Directory(parsed).ClusterFile)));
         });
         return command;
     }
 
     private static Command Administrator()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Command command = new Command("administrator", "Make the key with which members are changed, for a cluster of "
-            + "an earlier version. New clusters have it.") { cluster };
+            + "an earlier version. New clusters have it.") { Cli.ClusterOption() };
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             if (ClusterFile.Read(directory.ClusterFile).HasAdministrators)
             {
                 throw new CommandException("this cluster has an administrator: the key was made with it, as "
@@ -61,14 +58,12 @@ internal static class ClusterCommands
             Output.Say($"made {directory.AdministratorKey}. Stop all replicas (bfs cluster stop), add this line to "
                 + $"cluster.json on every machine, below the first one, and start them again:\n  "
                 + $"\"administrator\": \"{key}\",");
-            return 0;
         });
         return command;
     }
 
     private static Command Start()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> keepGoing = new("--keep-going")
         {
             Description = "If some replicas cannot start, keep the others running if they are enough for the drive"
@@ -87,7 +82,7 @@ internal static class ClusterCommands
         var command =
             new Command("start", "Start this machine's replicas in the background, and wait until they answer.")
         {
-            cluster, keepGoing, foreground, vote, logLevel, forMount,
+            Cli.ClusterOption(), keepGoing, foreground, vote, logLevel, forMount,
         }.WithExamples("""
             bfs cluster start
             bfs cluster start --cluster /srv/bfs --log-level debug
@@ -103,7 +98,7 @@ internal static class ClusterCommands
         command.SetAction(parsed =>
         {
             logLevel.Export(parsed);
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             var processes = new ReplicaProcesses(directory, config);
             if (processes.Local.Count < config.N)
@@ -182,7 +177,6 @@ internal static class ClusterCommands
 
     private static Command Stop()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> ifStarted = new("--if-started-for-mount") { Hidden = true };
         Option<bool> force = new("--force")
         {
@@ -191,23 +185,23 @@ internal static class ClusterCommands
         var command = new Command("stop", "Stop this machine's replicas. They save their state and continue from there "
             + "at the next start.")
         {
-            cluster, force, ifStarted,
+            Cli.ClusterOption(), force, ifStarted,
         }.WithExamples("""
             bfs cluster stop
             bfs cluster stop --cluster /srv/bfs
             """);
         command.SetAction(parsed =>
-            Stop(Cli.Directory(parsed, cluster), parsed.GetValue(force), parsed.GetValue(ifStarted)));
+            Stop(Cli.Directory(parsed), parsed.GetValue(force), parsed.GetValue(ifStarted)));
         return command;
     }
 
-    private static int Stop(ClusterDirectory directory, bool force, bool onlyIfStarted)
+    private static void Stop(ClusterDirectory directory, bool force, bool onlyIfStarted)
     {
         ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
         if (onlyIfStarted)
         {
             StopIfStartedForMount(directory, config);
-            return 0;
+            return;
         }
         IReadOnlyList<RunningRelay> relays = RunningRelay.All(directory, config);
         if (relays.Count > 0 && !force)
@@ -217,7 +211,6 @@ internal static class ClusterCommands
                 + "; unmount them first (bfs unmount), or use --force");
         }
         StopAll(directory, config);
-        return 0;
     }
 
     /// <summary>After an unmount: stops the replicas if they were started for a mount and serve no other.</summary>
@@ -252,6 +245,5 @@ internal static class ClusterCommands
             : $"stopped {Names(stopped)}; {(stopped.Count == 1 ? "its" : "their")} state is saved");
     }
 
-    private static string Names(IReadOnlyList<ReplicaId> ids) =>
-        (ids.Count == 1 ? "replica " : "replicas ") + string.Join(", ", ids.Select(id => id.Value));
+    private static string Names(IReadOnlyList<ReplicaId> ids) => Findings.Replicas([.. ids.Select(id => id.Value)]);
 }

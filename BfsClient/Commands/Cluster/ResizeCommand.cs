@@ -15,7 +15,6 @@ internal static class ResizeCommand
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string[]> size = new("SIZE")
         {
             Description = "The new size, such as 500G or 2T; at most 64T. It takes disk space only as it is filled",
@@ -24,7 +23,7 @@ internal static class ResizeCommand
         Option<bool> dryRun = new("--dry-run") { Description = "Show the effect, and change nothing" };
         Command command = new Command("resize", "Enlarge the drive while it is in use. A drive never shrinks.")
         {
-            size, dryRun, cluster,
+            size, dryRun, Cli.ClusterOption(),
         }.WithExamples("""
             bfs cluster resize 2T
             bfs cluster resize 500G --dry-run
@@ -32,8 +31,7 @@ internal static class ResizeCommand
         command.SetAction(parsed =>
         {
             long bytes = ParseSize(string.Join(' ', parsed.GetValue(size)!));
-            Resize(Cli.Directory(parsed, cluster), bytes, new Caution(parsed.GetValue(dryRun), Force: false));
-            return 0;
+            Resize(Cli.Directory(parsed), bytes, new Caution(parsed.GetValue(dryRun), Force: false));
         });
         return command;
     }

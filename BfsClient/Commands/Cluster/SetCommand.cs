@@ -16,7 +16,6 @@ internal static class SetCommand
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string[]> words = new("NAME VALUE")
         {
             Description = "One or more settings. A time may have a unit, as in 90s or 1h30m. Without a value, the "
@@ -26,15 +25,14 @@ internal static class SetCommand
         Option<bool> json = new("--json") { Description = "Show the settings as JSON" };
         GuardOptions guard = new();
         Command command = new Command("set", "Show the cluster's settings, or change tunable ones on all machines "
-            + "while the drive is in use.") { words, json, cluster }.WithExamples("""
+            + "while the drive is in use.") { words, json, Cli.ClusterOption(), guard }.WithExamples("""
             bfs cluster set
             bfs cluster set watchdogSeconds 30min
             bfs cluster set scrubPagesPerSecond=2000 keyRefreshMillis=5s --dry-run
             """);
-        guard.AddTo(command);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             List<(string Name, string? Text)> pairs = SettingsInput.Split(config, parsed.GetValue(words) ?? []);
             if (pairs is [] or [(_, null)])
@@ -49,7 +47,6 @@ internal static class SetCommand
             {
                 Set(directory, config, [.. pairs.Select(p => SettingsInput.Parse(p.Name, p.Text))], guard.In(parsed));
             }
-            return 0;
         });
         return command;
     }

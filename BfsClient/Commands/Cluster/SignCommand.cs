@@ -13,7 +13,6 @@ internal static class SignCommand
 {
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string[]> words = new("PROPOSAL")
         {
             Description = "The text that starts with bfs-proposal- (default: standard input)",
@@ -24,17 +23,15 @@ internal static class SignCommand
         Command command = new Command("sign", "Show what a proposed change would do, and sign it with this machine's "
             + "key. With enough signatures it takes effect; otherwise you get the text for the next signer.")
         {
-            words, yes,
+            words, yes, guard, Cli.ClusterOption(),
         }.WithExamples("""
             bfs sign bfs-proposal-... --dry-run
             bfs sign bfs-proposal-...
             bfs sign --yes < mail.txt
             """);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             string[] given = parsed.GetValue(words) ?? [];
             MemberChange[] proposal = Proposal.Parse(PastedText.Read(given));
             var changes = new MemberChanges(directory, guard.In(parsed))
@@ -44,7 +41,7 @@ internal static class SignCommand
             bool IsAgreed() => parsed.GetValue(yes) || Agrees(given is [] or ["-"]);
             foreach (MemberChange made in changes.Sign(proposal, IsAgreed))
             {
-                ChangeReport.Print(directory, changes.Members, made);
+                changes.Report(made);
                 SignedEffects.CheckAfter(directory, made);
                 if (made is { Kind: ChangeKind.Member, Revokes: false })
                 {
@@ -52,7 +49,6 @@ internal static class SignCommand
                         + "\"bfs client list\" there gives the key file its name");
                 }
             }
-            return 0;
         });
         return command;
     }

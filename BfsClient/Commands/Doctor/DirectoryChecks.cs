@@ -16,31 +16,27 @@ internal static class DirectoryChecks
     /// <summary>File systems that are volatile or lack sparse files.</summary>
     private static readonly string[] s_unsuitable = ["tmpfs", "ramfs", "vfat", "msdos", "exfat"];
 
-    public static IEnumerable<Finding> Rights(ClusterDirectory directory)
+    public static Finding Rights(ClusterDirectory directory)
     {
         const string check = "rights";
         string[] owner = Programs.Output("stat", "--dereference", "-c", "%u %U", "--", directory.Path).Split(' ');
         uint user = Native.EffectiveUser();
         if (user != 0 && owner[0] != $"{user}")
         {
-            yield return Finding.Broken(check, $"{directory.Path} belongs to {owner[1]}",
+            return Finding.Broken(check, $"{directory.Path} belongs to {owner[1]}",
                 $"run bfs as that user: sudo -u {owner[1]} bfs ...");
-            yield break;
         }
         if (Files(directory.Path, "!", "-uid", owner[0]) is { Length: > 0 } foreign)
         {
-            yield return Finding.Attention(check, $"{foreign} does not belong to {owner[1]}, who owns the directory",
+            return Finding.Attention(check, $"{foreign} does not belong to {owner[1]}, who owns the directory",
                 $"sudo chown -R {owner[1]}: {directory.Path}");
         }
-        else if (Directory.Exists(directory.Keys) && Files(directory.Keys, "-perm", "/077") is { Length: > 0 } open)
+        if (Directory.Exists(directory.Keys) && Files(directory.Keys, "-perm", "/077") is { Length: > 0 } open)
         {
-            yield return Finding.Attention(check, $"others may use the private key {open}",
+            return Finding.Attention(check, $"others may use the private key {open}",
                 $"chmod 600 {directory.Keys}/*.key; if somebody may have read it, make a new cluster");
         }
-        else
-        {
-            yield return Finding.Well(check, $"{directory.Path} belongs to {owner[1]}");
-        }
+        return Finding.Well(check, $"{directory.Path} belongs to {owner[1]}");
     }
 
     public static Finding Disk(ClusterDirectory directory)

@@ -18,19 +18,18 @@ internal static class DoctorCommand
 {
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> json = new("--json") { Description = "One JSON object, for programs" };
         var command = new Command("doctor", "Check this machine and the drive, and say what to do. The exit code is 0 "
             + "if all is well, 1 if something needs attention, 2 if something does not work.")
         {
-            cluster, json,
+            Cli.ClusterOption(), json,
         }.WithExamples("""
             bfs doctor
             bfs doctor --json | jq '.checks[] | select(.condition != "well")'
             """);
         command.SetAction(parsed =>
         {
-            Report report = Busy.While("checking", () => Report.Of([.. Examine(Cli.Directory(parsed, cluster))]));
+            Report report = Busy.While("checking", () => Report.Of([.. Examine(Cli.Directory(parsed))]));
             if (parsed.GetValue(json))
             {
                 Console.Out.WriteLine(JsonSerializer.Serialize(report, ReportJson.Default.Report));
@@ -59,10 +58,7 @@ internal static class DoctorCommand
         {
             yield break;
         }
-        foreach (Finding finding in DirectoryChecks.Rights(directory))
-        {
-            yield return finding;
-        }
+        yield return DirectoryChecks.Rights(directory);
         if (UnusedClientKeys.Advice(directory, config) is { } advice)
         {
             yield return Finding.Attention("keys", "unused client keys may act as root", advice);

@@ -14,7 +14,6 @@ namespace BfsClient.Commands.Joining;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class CreateCommand
 {
-    private readonly Option<string> _cluster = Cli.ClusterOption();
     private readonly PlacementOptions _placement = new();
     private readonly ExpiresOption _expires = new();
     private readonly PlanOptions _plan = new();
@@ -76,18 +75,16 @@ internal sealed class CreateCommand
         Command command = new Command("create", "Create a cluster on several machines: print an invitation for \"bfs "
             + "join\" on each of them, and wait for them. No private key leaves its machine.")
         {
-            _cluster, _hosts, _port, _clients, _owner, _signatures, _publicKeys, _administrators,
+            Cli.ClusterOption(), _hosts, _port, _clients, _owner, _signatures, _publicKeys, _administrators, _plan,
+            _expires, _placement,
         }.WithExamples("""
             bfs cluster create --hosts a.example,b.example,c.example,d.example
             bfs cluster create --hosts a.example,b.example,c.example,d.example --signatures 3 --size 500G
             bfs cluster create --hosts a.example,b.example,c.example --tolerate crashes
             """);
-        _plan.AddTo(command);
-        _expires.AddTo(command);
-        _placement.AddTo(command);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, _cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             FoundingInvitation terms = Terms(parsed);
             if (new Installation(directory) is var installation && installation.Present() is { } present)
             {
@@ -102,7 +99,6 @@ internal sealed class CreateCommand
             {
                 Invite(directory, terms, parsed);
             }
-            return 0;
         });
         return command;
     }

@@ -1,9 +1,10 @@
 using System.CommandLine;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands.Joining;
 
 /// <summary>--expires, for one command that makes an invitation.</summary>
-internal sealed class ExpiresOption
+internal sealed class ExpiresOption : IOptionGroup
 {
     private readonly Option<string[]> _option = new("--expires")
     {
@@ -14,7 +15,7 @@ internal sealed class ExpiresOption
         Arity = new ArgumentArity(1, 2),
     };
 
-    public void AddTo(Command command) => command.Add(_option);
+    public Option[] Options => [_option];
 
     public DateTimeOffset In(ParseResult parsed) =>
         Expiry.After(parsed.GetValue(_option) is [_, ..] words ? string.Join(' ', words) : "24h");

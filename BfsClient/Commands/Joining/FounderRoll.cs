@@ -9,24 +9,18 @@ namespace BfsClient.Commands.Joining;
 /// The founders' cards that one machine has collected. The other founders' first keys are stored and never change, nor
 /// do its own once it has confirmed. So it confirms at most one cluster, also across interruptions.
 /// </summary>
-internal sealed class FounderRoll
+internal sealed class FounderRoll(FoundingInvitation invitation, PendingJoin pending)
 {
     private const string StartOver = "Start over with a new invitation (bfs cluster create)";
 
-    private readonly FoundingInvitation _invitation;
-    private readonly PendingJoin _pending;
-    private readonly FounderCard?[] _cards;
-
-    public FounderRoll(FoundingInvitation invitation, PendingJoin pending)
-    {
-        (_invitation, _pending) = (invitation, pending);
-        _cards = [.. invitation.Outline().Replicas.Select(r => File.Exists(pending.Card(r.Id))
-            ? FounderCard.Read(invitation, r.Id, File.ReadAllBytes(pending.Card(r.Id))) : null)];
-    }
+    private readonly FounderCard?[] _cards = [.. invitation.Outline().Replicas.Select(r =>
+        File.Exists(pending.Card(r.Id))
+            ? FounderCard.Read(invitation, r.Id, File.ReadAllBytes(pending.Card(r.Id)))
+            : null)];
 
     /// <summary>Null until all keys are known.</summary>
     public ClusterConfig? Cluster => Array.TrueForAll(_cards, card => card is not null)
-        ? field ??= _invitation.Cluster(_cards!) : null;
+        ? field ??= invitation.Cluster(_cards!) : null;
 
     public FounderCard? this[ReplicaId replica] => _cards[replica.Value];
 
@@ -57,7 +51,7 @@ internal sealed class FounderRoll
         }
         foreach (FounderCard card in left)
         {
-            File.Delete(_pending.Card(card.Replica));
+            File.Delete(pending.Card(card.Replica));
             _cards[card.Replica.Value] = null;
         }
         return Array.ConvertAll(left, card => card.Replica);
@@ -80,7 +74,7 @@ internal sealed class FounderRoll
         }
         if (known is null || (known.Fingerprint.IsZero && !card.Fingerprint.IsZero))
         {
-            DurableFile.Replace(_pending.Card(card.Replica), card.Bytes);
+            DurableFile.Replace(pending.Card(card.Replica), card.Bytes);
             _cards[card.Replica.Value] = card;
         }
     }
@@ -105,8 +99,8 @@ internal sealed class FounderRoll
     }
 
     private bool IsOwn(FounderCard card) =>
-        card.ReplicaKey.AsSpan().SequenceEqual(PendingKeys.TryReadPublic(_pending.Files.ReplicaKey(card.Replica)));
+        card.ReplicaKey.AsSpan().SequenceEqual(PendingKeys.TryReadPublic(pending.Files.ReplicaKey(card.Replica)));
 
     private string Name(FounderCard card) =>
-        $"replica {card.Replica.Value} ({_invitation.Plan.Hosts[card.Replica.Value]})";
+        $"replica {card.Replica.Value} ({invitation.Plan.Hosts[card.Replica.Value]})";
 }

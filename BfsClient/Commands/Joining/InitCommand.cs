@@ -24,7 +24,6 @@ internal sealed class InitCommand
     /// <summary>Up to port 26 999, below the kernel's ephemeral ports.</summary>
     private const int PortRanges = 200;
 
-    private readonly Option<string> _cluster = Cli.ClusterOption();
     private readonly PlanOptions _plan = new();
 
     private readonly Option<int?> _replicas = new("--replicas")
@@ -74,7 +73,7 @@ internal sealed class InitCommand
         Command command = new Command("init", "Create a cluster here: keys for all replicas and clients, and "
             + "cluster.json. For several machines, prefer \"bfs cluster create\".")
         {
-            _cluster, _replicas, _port, _clients, _noRep, _hosts, _multicast, _bftPk,
+            Cli.ClusterOption(), _replicas, _port, _clients, _noRep, _hosts, _multicast, _bftPk, _plan,
         }.WithExamples("""
             bfs cluster init
             bfs cluster init --cluster /srv/bfs --replicas 7 --size 64G
@@ -82,8 +81,7 @@ internal sealed class InitCommand
             bfs cluster init --host a.example,b.example,c.example,d.example --port 7000
               (then copy cluster.json to each machine, and move its keys and its replica-N there)
             """);
-        _plan.AddTo(command);
-        command.SetAction(parsed => Init(Cli.Directory(parsed, _cluster), Plan(parsed), parsed.GetValue(_port)));
+        command.SetAction(parsed => Init(Cli.Directory(parsed), Plan(parsed), parsed.GetValue(_port)));
         return command;
     }
 
@@ -121,7 +119,7 @@ internal sealed class InitCommand
         _ => ClusterMode.Bft,
     };
 
-    private static int Init(ClusterDirectory directory, ClusterPlan plan, int? port)
+    private static void Init(ClusterDirectory directory, ClusterPlan plan, int? port)
     {
         ClusterConfig config;
         try
@@ -161,7 +159,6 @@ internal sealed class InitCommand
         {
             Output.Warn($"{advice}. With \"bfs cluster create\", no private key has to leave its machine");
         }
-        return 0;
     }
 
     /// <summary>

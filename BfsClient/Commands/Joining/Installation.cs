@@ -160,11 +160,8 @@ internal sealed class Installation(ClusterDirectory directory)
     public string ClusterOption =>
         directory.Path == new ClusterDirectory(ClusterDirectory.DefaultPath).Path ? "" : $" --cluster {directory.Path}";
 
-    public static CommandException OnlyOnLinux() =>
-        new("this invitation is for a replica, and replicas run on Linux: ask for one from \"bfs client invite\"")
-        {
-            ExitCode = 2,
-        };
+    public static CommandException OnlyOnLinux() => UsageError.Of(
+        "this invitation is for a replica, and replicas run on Linux: ask for one from \"bfs client invite\"");
 
     private static bool AreSame(string key, string other) =>
         File.Exists(other) && File.ReadAllBytes(key).AsSpan().SequenceEqual(File.ReadAllBytes(other));

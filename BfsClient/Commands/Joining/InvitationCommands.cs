@@ -20,19 +20,16 @@ internal static class InvitationCommands
 
     public static Command InviteClient()
     {
-        Option<string> cluster = Cli.ClusterOption();
         (var terms, var expires, var guard) = (new ClientTermsOptions(), new ExpiresOption(), new GuardOptions());
         Command command = new Command("invite", "Print an invitation with which one machine can become a client, by "
-            + "\"bfs join\". This machine need not stay online.") { cluster }.WithExamples("""
+            + "\"bfs join\". This machine need not stay online.") { Cli.ClusterOption(), terms, expires, guard }
+            .WithExamples("""
             bfs client invite --uid 1000
             bfs client invite --name backup --root-squash --expires 7d
             """);
-        terms.AddTo(command);
-        expires.AddTo(command);
-        guard.AddTo(command);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             DateTimeOffset until = expires.In(parsed);
             Func<ClientId, MemberChange> draftFor = terms.In(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
@@ -41,15 +38,13 @@ internal static class InvitationCommands
             {
                 Output.Warn($"warning: {advice}");
             }
-            return 0;
         });
         return command;
     }
 
     public static Command InviteReplica()
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         Option<string> host = new("--host")
         {
             Description = "The machine that takes its place",
@@ -61,15 +56,13 @@ internal static class InvitationCommands
         Command command = new Command("invite", "Print an invitation with which another machine can take a replica's "
             + "place, by \"bfs join\". The present replica stays a member until then.")
         {
-            id, host, port, keep, cluster,
+            id, host, port, keep, Cli.ClusterOption(), expires, guard,
         }.WithExamples("""
             bfs replica invite 3 --host e.example
             """);
-        expires.AddTo(command);
-        guard.AddTo(command);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
             string name = parsed.GetValue(host)!.Trim();
@@ -83,7 +76,6 @@ internal static class InvitationCommands
                 Host = name,
                 Port = parsed.GetValue(port) ?? changes.Members.Replicas[replica.Value].Port,
             }, until, name);
-            return 0;
         });
         return command;
     }
@@ -107,17 +99,16 @@ internal static class InvitationCommands
 
     private static Command List()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> json = new("--json") { Description = "For scripts" };
         Command command = new Command("list", "Show the invitations that are neither used nor withdrawn.")
         {
-            cluster, json,
+            Cli.ClusterOption(), json,
         }.WithExamples("""
             bfs invitation list
             """);
         command.SetAction(parsed =>
         {
-            var changes = new MemberChanges(Cli.Directory(parsed, cluster));
+            var changes = new MemberChanges(Cli.Directory(parsed));
             (IReadOnlyList<MemberChange> open, long now) = (changes.Members.Invitations, changes.NowNanos);
             if (parsed.GetValue(json))
             {
@@ -128,7 +119,6 @@ internal static class InvitationCommands
             {
                 Print(open, now);
             }
-            return 0;
         });
         return command;
     }
@@ -168,17 +158,16 @@ internal static class InvitationCommands
 
     private static Command Withdraw()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string> id = new("ID") { Description = "The id, name or host, as in bfs invitation list" };
         var guard = new GuardOptions();
-        Command command = new Command("withdraw", "Make an invitation useless.") { id, cluster }.WithExamples("""
+        Command command = new Command("withdraw", "Make an invitation useless.") { id, Cli.ClusterOption(), guard }
+            .WithExamples("""
             bfs invitation withdraw laptop
             bfs invitation withdraw 3
             """);
-        guard.AddTo(command);
         command.SetAction(parsed =>
         {
-            var changes = new MemberChanges(Cli.Directory(parsed, cluster), guard.In(parsed));
+            var changes = new MemberChanges(Cli.Directory(parsed), guard.In(parsed));
             string wanted = parsed.GetValue(id)!.Trim();
             // A name is free again once its invitation has expired: the latest is meant.
             MemberChange open = changes.Members.Invitations.LastOrDefault(one => wanted.Length > 0
@@ -190,7 +179,6 @@ internal static class InvitationCommands
             {
                 Output.Say($"withdrew the invitation for {Subject(open)}");
             }
-            return 0;
         });
         return command;
     }

@@ -21,39 +21,36 @@ internal static class JoinCommand
                 + "Without it, or with -, it is read from standard input, where other users cannot see it",
             Arity = ArgumentArity.ZeroOrMore,
         };
-        Option<string> cluster = Cli.ClusterOption();
         (var placement, var guard) = (new PlacementOptions(), new GuardOptions());
         Command command = new Command("join", "Make this machine a founder, a replica or a client of a cluster. Its "
-            + "key is made here and stays here. If the command is interrupted, run it again.") { words, cluster }
-            .WithExamples("""
+            + "key is made here and stays here. If the command is interrupted, run it again.")
+        {
+            words, Cli.ClusterOption(), placement, guard,
+        }.WithExamples("""
                 bfs join bfs-invitation-...
                 bfs join invitation.txt --replica 2 --listen 0.0.0.0
                 bfs join cluster.json
                 """);
-        placement.AddTo(command);
-        guard.AddTo(command);
         command.SetAction(parsed =>
         {
-            Join(Cli.Directory(parsed, cluster), parsed.GetValue(words) ?? [], placement.In(parsed), guard.In(parsed));
-            return 0;
+            Join(Cli.Directory(parsed), parsed.GetValue(words) ?? [], placement.In(parsed), guard.In(parsed));
         });
         return command;
     }
 
     public static Command Key()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Command command = new Command("key", "Print the public key with which this machine can join a cluster without "
-            + "an invitation. It stays the same until \"bfs join\" has used it.") { cluster }.WithExamples("""
+            + "an invitation. It stays the same until \"bfs join\" has used it.") { Cli.ClusterOption() }
+            .WithExamples("""
             bfs key
             """);
         command.SetAction(parsed =>
         {
-            byte[] key = new OfflineJoin(Cli.Directory(parsed, cluster)).MakeKey();
+            byte[] key = new OfflineJoin(Cli.Directory(parsed)).MakeKey();
             Output.Say(PublicKeyText.Of(key));
             Output.Warn($"its fingerprint is {PublicKeyText.Fingerprint(key)}. Give the key to the administrator, for "
                 + "\"bfs client add\", \"bfs replica replace\" or \"bfs cluster create\" with --public-key");
-            return 0;
         });
         return command;
     }

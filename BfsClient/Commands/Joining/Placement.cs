@@ -40,6 +40,12 @@ internal sealed record Placement(IReadOnlyList<int> Replicas, string? Listen)
         }
         IPEndPoint listen = ListenFile.ParseAddress(Listen.Trim(), replica.Port) ?? throw UsageError.Of(
             $"\"{Listen}\" is no address to listen on; use for example 0.0.0.0, 192.168.1.20 or 192.168.1.20:7100");
+        RequireUsable(replica, listen);
+        return replica with { Listen = listen };
+    }
+
+    public static void RequireUsable(ReplicaInfo replica, IPEndPoint listen)
+    {
         if (!ReplicaAddresses.CanBind(listen.Address))
         {
             throw new CommandException($"{listen.Address} is no address of this machine; see: ip address");
@@ -48,7 +54,6 @@ internal sealed record Placement(IReadOnlyList<int> Replicas, string? Listen)
         {
             throw new CommandException($"no other machine can be reached from {listen.Address}; use 0.0.0.0");
         }
-        return replica with { Listen = listen };
     }
 
     public static CommandException NoHost(ClusterConfig outline) => new("this machine is none of the hosts ("

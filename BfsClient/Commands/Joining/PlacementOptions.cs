@@ -1,9 +1,10 @@
 using System.CommandLine;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands.Joining;
 
 /// <summary>--replica and --listen, for one command that joins a cluster.</summary>
-internal sealed class PlacementOptions
+internal sealed class PlacementOptions : IOptionGroup
 {
     private readonly Option<int[]> _replicas = new("--replica")
     {
@@ -19,11 +20,7 @@ internal sealed class PlacementOptions
         HelpName = "ADDRESS",
     };
 
-    public void AddTo(Command command)
-    {
-        command.Add(_replicas);
-        command.Add(_listen);
-    }
+    public Option[] Options => [_replicas, _listen];
 
     public Placement In(ParseResult parsed) => new(parsed.GetValue(_replicas) ?? [], parsed.GetValue(_listen));
 }

@@ -31,7 +31,6 @@ internal static class LocalHosts
         && !hosts.All(host => HostSyntax.IsLoopback(host) || IsLocal(host))
             ? $"the other replicas cannot reach {loopback}: give the machine's public name or address" : null;
 
-    /// <summary>The names that do not resolve.</summary>
     public static string[] Unresolved(IReadOnlyList<string> hosts)
     {
         IPAddress[][] found = Task.WhenAll(hosts.Select(h => HostName.Of(h).FindAsync())).GetAwaiter().GetResult();

@@ -107,16 +107,16 @@ internal static class Programs
         string detach = OperatingSystem.IsLinux() && Automounter.StartedThisProcess() ? "" : "setsid";
         string script = $"log=$1; shift; exec {detach} \"$@\" </dev/null "
             + (pipeOutput ? "2>>\"$log\"" : ">>\"$log\" 2>&1");
-        var start = new ProcessStartInfo("/bin/sh") { RedirectStandardOutput = pipeOutput, WorkingDirectory = "/" };
+        var start = new ProcessStartInfo("/bin/sh", ["-c", script, "sh", log, .. command])
+        {
+            RedirectStandardOutput = pipeOutput,
+            WorkingDirectory = "/",
+        };
         // The runtime's diagnostics socket and debugger pipes let any process of the user read memory and load code.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         if (isMostlyIdle)
         {
             start.Environment["DOTNET_TieredCompilation"] = "0";
-        }
-        foreach (string argument in (string[])["-c", script, "sh", log, .. command])
-        {
-            start.ArgumentList.Add(argument);
         }
         return Process.Start(start) ?? throw new CommandException("cannot start /bin/sh");
     }

@@ -16,37 +16,34 @@ internal static class AdministratorCommands
 
     private static Command List()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> json = new("--json") { Description = "Print JSON, for scripts" };
         Command command = new Command("list", "Show the administrators, and how many must sign a change.")
         {
-            json, cluster,
+            json, Cli.ClusterOption(),
         }.WithExamples("""
             bfs administrator list
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             new MemberLists(directory, new MemberChanges(directory).Members).PrintAdministrators(parsed.GetValue(json));
-            return 0;
         });
         return command;
     }
 
     private static Command Key()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<string?> name = new("--name") { Description = "Your name as an administrator (default: your user's)" };
         Command command = new Command("key", "Make an administrator's key on this machine, unless it has one, and "
             + "print NAME=KEY for bfs administrator set. The private key stays here.")
         {
-            name, cluster,
+            name, Cli.ClusterOption(),
         }.WithExamples("""
             bfs administrator key --name site-a
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             string chosen = (parsed.GetValue(name) ?? Environment.UserName).Trim();
             if (!AdministratorList.IsName(chosen))
             {
@@ -63,14 +60,12 @@ internal static class AdministratorCommands
             Output.Warn($"{(exists ? "this machine has" : "made")} {directory.AdministratorKey}, with the fingerprint "
                 + $"{PublicKeyText.Fingerprint(key)}. Its public key, to pass on:");
             Output.Say(AdministratorList.Entry(chosen, key));
-            return 0;
         });
         return command;
     }
 
     private static Command Set()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string[]> entries = new("ADMINISTRATOR")
         {
             Description = "Everybody who is to be one: NAME=KEY as bfs administrator key prints it, or NAME alone for "
@@ -89,16 +84,14 @@ internal static class AdministratorCommands
         };
         GuardOptions guard = new();
         Command command = new Command("set", "Name the administrators, and how many must sign a change. Those who are "
-            + "not named are retired.") { entries, signatures, operators }.WithExamples("""
+            + "not named are retired.") { entries, signatures, operators, guard, Cli.ClusterOption() }.WithExamples("""
             bfs administrator set site-a=bfs-key-... site-b=bfs-key-... site-c=bfs-key-... --signatures 2
             bfs administrator set site-a site-b --dry-run
             bfs administrator set site-a=bfs-key-... --signatures 1 --operators
             """);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             Administrators present = changes.Members.Administrators;
             List<Administrator> keys = AdministratorList.Parse([PastedText.Read(parsed.GetValue(entries)!)], present);
@@ -113,30 +106,22 @@ internal static class AdministratorCommands
                 guard.In(parsed).Accept(["this retires your own key. To stay an administrator, add your name: "
                     + UserText.Of(present.Keys[index].Name)]);
             }
-            if (changes.Make(ChangeOf.Administrators(next, parsed.GetValue(operators))) is { } made)
-            {
-                ChangeReport.Print(directory, changes.Members, made);
-            }
-            return 0;
+            changes.Report(changes.Make(ChangeOf.Administrators(next, parsed.GetValue(operators))));
         });
         return command;
     }
 
     private static Command Rotate()
     {
-        Option<string> cluster = Cli.ClusterOption();
         GuardOptions guard = new();
         Command command = new Command("rotate", "Hand your place over from this machine's administrator's key to a new "
-            + "one. It needs as many signatures as any change.").WithExamples("""
+            + "one. It needs as many signatures as any change.") { guard, Cli.ClusterOption() }.WithExamples("""
             bfs administrator rotate
             """);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             Rotate(directory, new MemberChanges(directory, guard.In(parsed)));
-            return 0;
         });
         return command;
     }

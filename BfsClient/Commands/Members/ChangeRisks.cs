@@ -24,7 +24,8 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
             ChangeKind.Member or ChangeKind.Invitation or ChangeKind.Address when isReplica =>
                 HostCheck.Of(members, new ReplicaId(change.Principal), change.Host, change.Port),
             // Not "bfs client add", which has always taken any name.
-            ChangeKind.Invitation => OfClientName(members, change, nowNanos),
+            ChangeKind.Invitation when ClientNames.Clash(members, change.Name, new ClientId(change.Principal), nowNanos)
+                is { } clash => [$"{clash}. Choose another name"],
             _ => [],
         }];
         if (change.Kind == ChangeKind.Member && !change.Revokes && OwnerOf(members, change.PublicKey) is { } owner)
@@ -45,14 +46,6 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         var id = new ReplicaId(change.Principal);
         var quorum = QuorumCheck.Ask(members, id);
         return new ChangeRisks(quorum.Without(id) is { } stops ? [.. risks, stops] : risks, quorum.Remainder(id));
-    }
-
-    private static IEnumerable<string> OfClientName(ClusterConfig members, MemberChange change, long nowNanos)
-    {
-        if (ClientNames.Clash(members, change.Name, new ClientId(change.Principal), nowNanos) is { } clash)
-        {
-            yield return $"{clash}. Choose another name";
-        }
     }
 
     private static IEnumerable<string> OfAdministrators(ClusterConfig members, Administrators next)

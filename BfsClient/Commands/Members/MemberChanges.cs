@@ -143,6 +143,15 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         return Finish(signed, null, null) ? [.. signed.Select(step => step.Change)] : [];
     }
 
+    /// <param name="made">Null after a dry run or a proposal, which have been reported.</param>
+    public void Report(MemberChange? made)
+    {
+        if (made is not null)
+        {
+            ChangeReport.Print(directory, Members, made);
+        }
+    }
+
     private static Step[] Signed(Step[] steps, SigningKeys keys) =>
         [.. steps.Select(step => step with { Change = keys.Sign(step.Before, step.Change) })];
 

@@ -5,7 +5,7 @@ using BfsCore;
 namespace BfsClient.Commands.Members;
 
 /// <summary>--public-key, for a command that admits a machine.</summary>
-internal sealed class PublicKeyOption
+internal sealed class PublicKeyOption : IOptionGroup
 {
     private readonly Option<string[]> _option = new("--public-key")
     {
@@ -17,7 +17,7 @@ internal sealed class PublicKeyOption
         Arity = ArgumentArity.OneOrMore,
     };
 
-    public void AddTo(Command command) => command.Add(_option);
+    public Option[] Options => [_option];
 
     /// <returns>Null if none is given.</returns>
     public byte[]? In(ParseResult parsed) =>

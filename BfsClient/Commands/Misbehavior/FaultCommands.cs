@@ -20,7 +20,6 @@ internal static class FaultCommands
 
     private static Command Cut()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string> id = new("ID") { Description = "The replica to cut off" };
         Argument<string[]> others = new("OTHER")
         {
@@ -32,14 +31,14 @@ internal static class FaultCommands
         var command = new Command("cut",
             "Cut a replica off from others until it is healed or restarted. Clients still reach it.")
         {
-            id, others, incoming, outgoing, cluster,
+            id, others, incoming, outgoing, Cli.ClusterOption(),
         }.WithExamples("""
             bfs fault cut 0 2 3
             bfs fault cut 0 1 2 3 --outgoing
             """);
         command.SetAction(parsed =>
         {
-            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed, cluster).ClusterFile);
+            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed).ClusterFile);
             ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
             ulong mask = 0;
             foreach (string other in parsed.GetValue(others)!)
@@ -59,7 +58,6 @@ internal static class FaultCommands
 
     private static Command Lie()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string> id = new("ID") { Description = "The replica that is to lie" };
         Argument<string[]> kinds = new("KIND")
         {
@@ -69,7 +67,7 @@ internal static class FaultCommands
         var command = new Command("lie",
             "Make a replica lie until it is healed or restarted. bfs status then names it.")
         {
-            id, kinds, cluster,
+            id, kinds, Cli.ClusterOption(),
         }.WithExamples("""
             bfs fault lie 2
             bfs fault lie 2 pages checkpoints forgeries
@@ -77,7 +75,7 @@ internal static class FaultCommands
         command.SetAction(parsed =>
         {
             Lies lies = ParseLies(parsed.GetValue(kinds)!);
-            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed, cluster).ClusterFile);
+            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed).ClusterFile);
             ReplicaInfo replica = config.Replicas[Cli.Replica(config, parsed.GetValue(id)!).Value];
             return Report(LieProtocol.SendAsync(replica, lies, Timeout).GetAwaiter().GetResult()
                 ? null : ExplainSilence(replica));
@@ -101,7 +99,6 @@ internal static class FaultCommands
 
     private static Command Heal()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string[]> ids = new("ID")
         {
             Description = "The replicas to heal (default: all)",
@@ -109,13 +106,13 @@ internal static class FaultCommands
         };
         var command = new Command("heal", "Restore the links between replicas, and end their lies.")
         {
-            ids, cluster,
+            ids, Cli.ClusterOption(),
         }.WithExamples("""
             bfs fault heal
             """);
         command.SetAction(parsed =>
         {
-            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed, cluster).ClusterFile);
+            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed).ClusterFile);
             string[] named = parsed.GetValue(ids)!;
             ReplicaId[] replicas = named.Length == 0
                 ? [.. config.Replicas.Select(r => r.Id)] : [.. named.Select(n => Cli.Replica(config, n))];

@@ -14,10 +14,8 @@ internal sealed class MisbehaviorReport(ClusterConfig config, IReadOnlyList<Repl
     private readonly Verdict _verdict = new(config, replicas, mounts, nowNanos);
     private readonly ChargeText _text = new(config, nowNanos, TimeZoneInfo.Local);
 
-    /// <inheritdoc cref="Verdict.Charges"/>
     public IReadOnlyList<Charge> Charges => _verdict.Charges;
 
-    /// <inheritdoc cref="Verdict.Faulty"/>
     public IReadOnlyList<int> Faulty => _verdict.Faulty;
 
     /// <summary>The gravest charge against each replica, and how many more need attention.</summary>

@@ -8,7 +8,6 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Monitoring;
 
-/// <summary>bfs metrics.</summary>
 [SupportedOSPlatform("linux")]
 internal static class MetricsCommand
 {
@@ -16,7 +15,6 @@ internal static class MetricsCommand
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<int> port = new("--port")
         {
             Description = "TCP port on this machine; others cannot reach it",
@@ -27,7 +25,7 @@ internal static class MetricsCommand
             + "(/health) and for people (/), until Ctrl-C. Also serves alert rules (/alerts.yml) and a Grafana "
             + "dashboard (/dashboard.json). Needs cluster.json, but no key.")
         {
-            cluster, port,
+            Cli.ClusterOption(), port,
         }.WithExamples("""
             bfs metrics
             curl http://localhost:9470/metrics
@@ -35,13 +33,12 @@ internal static class MetricsCommand
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             int number = RequirePort(port.Name, parsed.GetValue(port));
             // A missing or invalid file fails the start; later it is only reported.
             var monitoring = new MonitoringServer(directory, ClusterFile.Read(directory.ClusterFile), Output.Warn);
             using LoopbackHttpServer server = Listen(number, monitoring);
             Serve(server, monitoring);
-            return 0;
         });
         return command;
     }

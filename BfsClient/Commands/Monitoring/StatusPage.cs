@@ -14,7 +14,6 @@ namespace BfsClient.Commands.Monitoring;
 /// <summary>A sample as a page. Only the plots need its scripts, and it loads nothing from other servers.</summary>
 internal static class StatusPage
 {
-    /// <summary>The page's Content-Security-Policy.</summary>
     public const string ContentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
         + "img-src data:; base-uri 'none'; frame-ancestors 'none'";
 
@@ -93,7 +92,7 @@ internal static class StatusPage
             .. name, status.Activity(answer), Invariant($"{answer.View}"),
             Invariant($"{status.RequestsPerSecond(replica.Id):F0}"),
             Invariant($"{status.ResponseTimes[replica.Id.Value].TotalMilliseconds:F1} ms"),
-            TimeText.Of(answer.UptimeMicros), answer.SpaceLeftBytes is { } bytes ? Bytes(bytes) : "",
+            TimeText.Of(answer.UptimeMicros), answer.SpaceLeftBytes is { } bytes ? Findings.Bytes(bytes) : "",
         ];
     }
 
@@ -101,8 +100,8 @@ internal static class StatusPage
         : Html.Table(["resource", "used", "total", "full", "available"], (Html[][])
         [
             [
-                "space", Bytes(usage.UsedBytes), Bytes(usage.SizeBytes), Percent(usage.UsedBytes, usage.SizeBytes),
-                Bytes(usage.AvailableBytes),
+                "space", Findings.Bytes(usage.UsedBytes), Findings.Bytes(usage.SizeBytes),
+                Percent(usage.UsedBytes, usage.SizeBytes), Findings.Bytes(usage.AvailableBytes),
             ],
             [
                 "inodes", Count(usage.UsedInodes), Count(usage.Inodes), Percent(usage.UsedInodes, usage.Inodes),
@@ -132,7 +131,7 @@ internal static class StatusPage
     private static Html[] Row(RelaySnapshot mount) =>
     [
         mount.MountPoint, $"{mount.Client}", Count(mount.Operations.Sum(operation => operation.Calls)),
-        Bytes(mount.BytesRead), Bytes(mount.BytesWritten),
+        Findings.Bytes(mount.BytesRead), Findings.Bytes(mount.BytesWritten),
         Percent(mount.CacheHits, mount.CacheHits + mount.CacheMisses),
         mount.Waiting is [var first, ..] ? $"{mount.WaitingCalls}; {Wait(first)}" : "none",
     ];
@@ -159,8 +158,6 @@ internal static class StatusPage
         Html.Section(id, [Html.Element("h2", heading), .. content]);
 
     private static Html Note(string text) => Html.Element("p", text, "note");
-
-    private static string Bytes(long bytes) => ByteSize.Text(Math.Max(0, bytes));
 
     private static string Count(long count) => Invariant($"{count:N0}");
 

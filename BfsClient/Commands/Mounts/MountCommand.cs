@@ -13,7 +13,6 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Mounts;
 
-/// <summary>bfs mount.</summary>
 internal static class MountCommand
 {
     /// <summary>The relays' log, in the clients' directory.</summary>
@@ -33,7 +32,6 @@ internal static class MountCommand
             Description = OperatingSystem.IsWindows() ? "A free drive letter, or an empty directory"
                 : "An existing directory",
         };
-        Option<string> cluster = Cli.ClusterOption();
         Option<string[]> options = new("-o", "--options")
         {
             Description = "Mount options, as for mount(8); "
@@ -52,7 +50,7 @@ internal static class MountCommand
         LogLevelOption logLevel = new();
         var command = new Command("mount", "Mount the cluster's drive, and return when it is usable.")
         {
-            mountPoint, cluster, options, client, foreground, wait, logLevel,
+            mountPoint, Cli.ClusterOption(), options, client, foreground, wait, logLevel,
         }.WithExamples(OperatingSystem.IsWindows() ? """
             bfs mount B:
             bfs mount B: --cluster C:\bfs -o uid=1000,gid=1000
@@ -68,7 +66,7 @@ internal static class MountCommand
         {
             logLevel.Export(parsed);
             string text = string.Join(',', parsed.GetValue(options) ?? []);
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClientId? id = parsed.GetValue(client) is { } name
                 ? ClientNames.Find(ClusterFile.Read(directory.ClusterFile), name) : null;
             RelayPlan plan = Plan(directory, id, parsed.GetValue(mountPoint)!, text);
@@ -189,7 +187,9 @@ internal static class MountCommand
         PendingKeys.Settle(plan.Directory, config);
         if (answering == config.N && config.CanRecover && IsAboutToChangeVersion(config))
         {
-            Busy.While("waiting for the replicas to agree on their version", () => AwaitVersion(config));
+            // A faulty replica can prevent the upgrade, and the drive works anyway.
+            Busy.Until("waiting for the replicas to agree on their version", () => !IsAboutToChangeVersion(config),
+                VersionTimeout, PollInterval / 10);
         }
     }
 
@@ -216,18 +216,5 @@ internal static class MountCommand
         BuildReport?[] builds = MonitorClient.AskBuildsAsync(config, StatusSample.Interval).GetAwaiter().GetResult();
         int spoken = builds.Min(b => b?.Speaks ?? 0);
         return builds.Count(b => b?.InForce < spoken) >= config.WeakQuorum;
-    }
-
-    /// <returns>False after a timeout: a faulty replica can prevent the upgrade, and the drive works anyway.</returns>
-    private static bool AwaitVersion(ClusterConfig config)
-    {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < VersionTimeout; Thread.Sleep(PollInterval / 10))
-        {
-            if (!IsAboutToChangeVersion(config))
-            {
-                return true;
-            }
-        }
-        return false;
     }
 }

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using System.Text;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 

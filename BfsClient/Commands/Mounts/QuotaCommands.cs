@@ -2,8 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using System.Text;
-using System.Text.Json;
+using System.Text.Json.Nodes;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
@@ -53,7 +52,6 @@ internal static class QuotaCommands
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
             quotas.Set(uid, bytes, parsed.GetValue(files) ?? FileLimits.SameQuota);
             Output.Say($"limited {Limited(uid, parsed.GetValue(directory)!)}; bfs quota list shows what is taken");
-            return 0;
         });
         return command;
     }
@@ -75,7 +73,6 @@ internal static class QuotaCommands
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
             quotas.Set(uid, 0, 0);
             Output.Say($"{Limited(uid, parsed.GetValue(directory)!)} has no limits any more");
-            return 0;
         });
         return command;
     }
@@ -95,7 +92,7 @@ internal static class QuotaCommands
                 quota.IsOfUser ? NameOf((uint)quota.Subject) : quotas.PathOf(quota.Directory)))];
             if (parsed.GetValue(json))
             {
-                Output.Say(Json(all));
+                Output.Say(new JsonArray([.. all.Select(one => ToJson(one.Quota, one.Subject))]).ToJsonString());
             }
             else if (all.Count == 0)
             {
@@ -105,7 +102,6 @@ internal static class QuotaCommands
             {
                 Output.Rich.Write(TableOf(all));
             }
-            return 0;
         });
         return command;
     }
@@ -141,30 +137,17 @@ internal static class QuotaCommands
             $"{Math.Round(bytes / (double)(1UL << (10 * unit)), 1)} {units[unit - 1]}iB");
     }
 
-    private static string Json(List<(QuotaEntry Quota, string Subject)> all)
+    private static JsonObject ToJson(QuotaEntry quota, string subject)
     {
-        using var stream = new MemoryStream();
-        using (var json = new Utf8JsonWriter(stream))
-        {
-            json.WriteStartArray();
-            foreach ((QuotaEntry quota, string subject) in all)
-            {
-                json.WriteStartObject();
-                json.WriteString(quota.IsOfUser ? "user" : "directory", subject);
-                if (quota.IsOfUser)
-                {
-                    json.WriteNumber("uid", quota.Subject);
-                }
-                json.WriteNumber("bytes", quota.Bytes);
-                json.WriteNumber("maxBytes", quota.MostBytes);
-                json.WriteNumber("files", quota.Files);
-                json.WriteNumber("maxFiles", quota.MostFiles);
-                json.WriteBoolean("isCounted", quota.IsCounted);
-                json.WriteEndObject();
-            }
-            json.WriteEndArray();
-        }
-        return Encoding.UTF8.GetString(stream.GetBuffer(), 0, (int)stream.Length);
+        JsonObject json = quota.IsOfUser
+            ? new() { ["user"] = subject, ["uid"] = quota.Subject }
+            : new() { ["directory"] = subject };
+        json["bytes"] = quota.Bytes;
+        json["maxBytes"] = quota.MostBytes;
+        json["files"] = quota.Files;
+        json["maxFiles"] = quota.MostFiles;
+        json["isCounted"] = quota.IsCounted;
+        return json;
     }
 
     private static unsafe uint? UserOf(string? user)

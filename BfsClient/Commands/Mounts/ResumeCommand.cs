@@ -6,22 +6,16 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Mounts;
 
-/// <summary>bfs resume.</summary>
 internal static class ResumeCommand
 {
     public static Command Create()
     {
-        Argument<string> path = new("DIR")
-        {
-            Description = "The mount point, or any path on the drive (default: the only mounted drive)",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        Option<string> cluster = Cli.ClusterOption();
+        Argument<string> path = Cli.DriveArgument();
         var command = new Command("resume", "Make a mount writable again. A mount becomes read-only when it loses a "
             + "change, so that no program removes the original of a lost copy. First check the files that "
             + "client/relay.log names, and end the programs that wrote them.")
         {
-            path, cluster,
+            path, Cli.ClusterOption(),
         }.WithExamples($"""
             bfs resume
             bfs resume {(OperatingSystem.IsWindows() ? "B:" : "~/bfs")}
@@ -29,14 +23,13 @@ internal static class ResumeCommand
         command.SetAction(parsed =>
         {
             (ClusterDirectory directory, RunningRelay relay) =
-                MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed, cluster));
+                MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed));
             string error = RelayControl.AskToResume(ControlEndpoint.Of(directory, relay.Client, relay.Pid));
             if (error.Length > 0)
             {
                 throw new CommandException($"cannot resume {relay.MountPoint}: {error}");
             }
             Output.Say($"no lost change keeps {relay.MountPoint} read-only");
-            return 0;
         });
         return command;
     }

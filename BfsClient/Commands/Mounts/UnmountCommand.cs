@@ -11,7 +11,6 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Mounts;
 
-/// <summary>bfs unmount.</summary>
 internal static class UnmountCommand
 {
     private const string SourcePrefix = "bfs:";

@@ -7,7 +7,7 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Options;
 
-/// <summary>The option and the argument that many commands share.</summary>
+/// <summary>The options and arguments that many commands share.</summary>
 internal static class Cli
 {
     /// <summary>A new instance for each command.</summary>
@@ -23,8 +23,16 @@ internal static class Cli
         Description = "Do not retire the administrator's key of this replica's machine, operator-ID",
     };
 
-    public static ClusterDirectory Directory(ParseResult parsed, Option<string> option) =>
-        new(parsed.GetValue(option)!);
+    /// <summary>For a command that has <see cref="ClusterOption"/>.</summary>
+    public static ClusterDirectory Directory(ParseResult parsed) => new(parsed.GetValue<string>("--cluster")!);
+
+    public static Argument<string> ReplicaArgument() => new("ID") { Description = "The replica's number: 0 to n-1" };
+
+    public static Argument<string> DriveArgument() => new("DIR")
+    {
+        Description = "The mount point, or any path on the drive (default: the only mounted drive)",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
 
     /// <summary>A replica's number as an argument, checked against the cluster.</summary>
     public static ReplicaId Replica(ClusterConfig config, string text) =>

@@ -1,11 +1,12 @@
 using System.CommandLine;
 using BfsClient.Commands.Machine;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 
 namespace BfsClient.Commands.Options;
 
 /// <summary>The name and rights of a new client, for one command.</summary>
-internal sealed class ClientTermsOptions
+internal sealed class ClientTermsOptions : IOptionGroup
 {
     private readonly Option<string?> _name = new("--name")
     {
@@ -29,7 +30,7 @@ internal sealed class ClientTermsOptions
 
     private readonly Option<bool> _rootSquash = new("--root-squash") { Description = "Its root acts as nobody" };
 
-    public void AddTo(Command command) => Array.ForEach<Option>([_name, _users, _groups, _rootSquash], command.Add);
+    public Option[] Options => [_name, _users, _groups, _rootSquash];
 
     /// <summary>Checks the options at once, before any replica is asked.</summary>
     /// <returns>Makes a draft without a key for a client's place.</returns>

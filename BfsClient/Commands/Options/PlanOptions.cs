@@ -6,7 +6,7 @@ using BfsCore.Hosting;
 namespace BfsClient.Commands.Options;
 
 /// <summary>--size and --tolerate, for one command that creates a cluster.</summary>
-internal sealed class PlanOptions
+internal sealed class PlanOptions : IOptionGroup
 {
     private readonly Option<string> _size = new("--size")
     {
@@ -23,11 +23,7 @@ internal sealed class PlanOptions
         DefaultValueFactory = _ => FaultModels.Byzantine,
     };
 
-    public void AddTo(Command command)
-    {
-        command.Add(_size);
-        command.Add(_tolerate);
-    }
+    public Option[] Options => [_size, _tolerate];
 
     public long SizeBytes(ParseResult parsed) => ByteSize.Parse(parsed.GetValue(_size)!)
         ?? throw UsageError.Of(ByteSize.Refusal("--size", parsed.GetValue(_size)!));

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsClient.Commands.Terminal;
@@ -9,8 +8,6 @@ namespace BfsClient.Commands.Relays;
 /// <summary>Resolves mount points, and finds the processes that use them.</summary>
 internal static class MountPoints
 {
-    private const int PollMillis = 10;
-
     /// <summary>
     /// The absolute path without symbolic links. A stale mount fails stat, so for a mounted path only the parent is
     /// resolved.
@@ -63,16 +60,13 @@ internal static class MountPoints
     [SupportedOSPlatform("linux")]
     public static bool WaitUntilUsable(string mountPoint, TimeSpan timeout)
     {
-        var watch = Stopwatch.StartNew();
         bool usable = false;
         var probe = new Thread(() => usable = FuseMount.IsMounted(mountPoint) && Answers(mountPoint))
         {
             IsBackground = true,
         };
         probe.Start();
-        while (!probe.Join(PollMillis) && watch.Elapsed < timeout)
-        {
-        }
+        probe.Join(timeout);
         return usable;
     }
 
@@ -120,7 +114,7 @@ internal static class MountPoints
                 .Select(info => "fd/" + Path.GetFileName(info));
             IEnumerable<string> links = ((string[])["cwd", "root", "exe"]).Concat(descriptors)
                 .Select(name => Path.Combine(process, name));
-            return links.Any(link => IsIn(LinkTarget(link), mountPoint)) || MapsUse(process, mountPoint);
+            return links.Any(link => IsIn(new FileInfo(link).LinkTarget, mountPoint)) || MapsUse(process, mountPoint);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -132,8 +126,6 @@ internal static class MountPoints
     private static bool MapsUse(string process, string mountPoint) =>
         File.ReadLines(Path.Combine(process, "maps")).Any(line =>
             line.IndexOf('/', StringComparison.Ordinal) is > 0 and var at && IsIn(line[at..], mountPoint));
-
-    private static string? LinkTarget(string link) => new FileInfo(link).LinkTarget;
 
     private static bool IsIn(string? path, string mountPoint) => path is not null
         && (path == mountPoint || path.StartsWith(mountPoint + "/", StringComparison.Ordinal));

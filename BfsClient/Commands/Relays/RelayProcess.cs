@@ -84,7 +84,8 @@ internal static class RelayProcess
             {
                 RunningRelay.RecordDevice(plan.Directory, client, entry.Device);
             }
-            RelayMonitor monitor = relay.StartMonitor(new SessionTicket(client.Value, signer), new AccusationLog(log));
+            RelayMonitor monitor = relay.CreateMonitor(new SessionTicket(client.Value, signer), new AccusationLog(log));
+            monitor.Start();
             using RelayControl? control = Listen(plan.Directory, client, relay, monitor, Warn);
             mounted(client);
             MountResult end = Serve(relay, Warn);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
@@ -14,8 +13,7 @@ namespace BfsClient.Commands.Relays;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class ZombieRelays
 {
-    private const int PollMillis = 20;
-
+    private static readonly TimeSpan s_interval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(10);
 
     /// <summary>Aborts the zombie relays of a mount point, which leaves an ordinary stale mount.</summary>
@@ -30,24 +28,13 @@ internal static class ZombieRelays
             }
             // While the relay has the device open, no other drive gets its number.
             FuseControl.Abort(relay.Device);
-            if (!Busy.While($"ending the killed relay of {mountPoint}", () => AwaitExit(directory, relay))
-                && MountTable.Find(mountPoint)?.Device == relay.Device)
+            bool hasExited = Busy.Until($"ending the killed relay of {mountPoint}",
+                () => ProcessLock.HolderOf(directory.ClientLock(relay.Client)) != relay.Pid, s_timeout, s_interval);
+            if (!hasExited && MountTable.Find(mountPoint)?.Device == relay.Device)
             {
                 throw new CommandException($"the relay of {mountPoint} (process {relay.Pid}) was killed and cannot "
                     + $"exit; as root, run: umount -f {mountPoint}");
             }
         }
-    }
-
-    private static bool AwaitExit(ClusterDirectory directory, RunningRelay relay)
-    {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < s_timeout; Thread.Sleep(PollMillis))
-        {
-            if (ProcessLock.HolderOf(directory.ClientLock(relay.Client)) != relay.Pid)
-            {
-                return true;
-            }
-        }
-        return false;
     }
 }

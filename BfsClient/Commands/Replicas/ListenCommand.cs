@@ -1,10 +1,10 @@
 using System.CommandLine;
 using System.Net;
+using BfsClient.Commands.Joining;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
 
 namespace BfsClient.Commands.Replicas;
 
@@ -16,8 +16,7 @@ internal static class ListenCommand
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         Argument<string?> address = new("ADDRESS")
         {
             Description = "An IP address of this machine, with a port if that differs; 0.0.0.0 or :: for all; "
@@ -25,27 +24,28 @@ internal static class ListenCommand
             Arity = ArgumentArity.ZeroOrOne,
         };
         Command command = new Command("listen", "Have a replica of this machine listen on another address than its "
-            + "public one, as behind NAT or in a cloud. Holds from its next start on.") { id, address, cluster }
-            .WithExamples("""
+            + "public one, as behind NAT or in a cloud. Holds from its next start on.")
+        {
+            id, address, Cli.ClusterOption(),
+        }.WithExamples("""
                 bfs replica listen 2 0.0.0.0
                 bfs replica listen 2 192.168.1.20:7100
                 """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             ReplicaInfo replica = config.Replicas[Cli.Replica(config, parsed.GetValue(id)!).Value];
             if (parsed.GetValue(address) is not { } text)
             {
                 Output.Say(Describe(replica));
-                return 0;
+                return;
             }
             replica = replica with { Listen = text == Default ? null : Check(directory, config, replica, text) };
             ListenFile.Set(directory, replica, replica.Listen);
             int number = replica.Id.Value;
             Output.Say(Describe(replica) + (ProcessLock.HolderOf(directory.PidFile(replica.Id)) is null ? ""
                 : $", after: bfs replica stop {number}; bfs replica start {number}"));
-            return 0;
         });
         return command;
     }
@@ -57,14 +57,7 @@ internal static class ListenCommand
     {
         IPEndPoint listen = ListenFile.ParseAddress(text, replica.Port) ?? throw UsageError.Of(
             $"\"{text}\" is no address to listen on; use for example 0.0.0.0, 192.168.1.20 or 192.168.1.20:7100");
-        if (!ReplicaAddresses.CanBind(listen.Address))
-        {
-            throw new CommandException($"{listen.Address} is no address of this machine; see: ip address");
-        }
-        if (IPAddress.IsLoopback(listen.Address) && !HostSyntax.IsLoopback(replica.Host))
-        {
-            throw new CommandException($"no other machine can be reached from {listen.Address}; use 0.0.0.0");
-        }
+        Placement.RequireUsable(replica, listen);
         if (config.Replicas.FirstOrDefault(r => r.Id != replica.Id && listen.Equals(r.Listen)) is { } other)
         {
             throw new CommandException($"replica {other.Id.Value} listens on {listen}; choose another port");

@@ -12,8 +12,7 @@ internal static class MoveCommand
 {
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         Option<string?> host = new("--host")
         {
             Description = "Its new name or address (default: as before)",
@@ -22,22 +21,22 @@ internal static class MoveCommand
         Option<int?> port = new("--port") { Description = "Its new UDP port (default: as before)", HelpName = "N" };
         GuardOptions guard = new();
         Command command = new Command("move", "Give a replica another address while the drive is in use. It keeps its "
-            + "key and state, and restarts by itself if the address is on its machine.") { id, host, port, cluster }
-            .WithExamples("""
+            + "key and state, and restarts by itself if the address is on its machine.")
+        {
+            id, host, port, Cli.ClusterOption(), guard,
+        }.WithExamples("""
                 bfs replica move 2 --host c.new.example
                 bfs replica move 2 --port 7102 --dry-run
                 """);
-        guard.AddTo(command);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ReplicaId replica = Cli.Replica(ClusterFile.Read(directory.ClusterFile), parsed.GetValue(id)!);
             if (parsed.GetValue(host) is null && parsed.GetValue(port) is null)
             {
                 throw UsageError.Of("say where to: --host NAME, --port N, or both");
             }
             Move(directory, replica, parsed.GetValue(host)?.Trim(), parsed.GetValue(port), guard.In(parsed));
-            return 0;
         });
         return command;
     }
@@ -52,9 +51,6 @@ internal static class MoveCommand
             Output.Say($"replica {id.Value} is at {before.Host}, UDP port {port} already");
             return;
         }
-        if (changes.Make(ChangeOf.Address(id, host, port.Value)) is { } made)
-        {
-            ChangeReport.Print(directory, changes.Members, made);
-        }
+        changes.Report(changes.Make(ChangeOf.Address(id, host, port.Value)));
     }
 }

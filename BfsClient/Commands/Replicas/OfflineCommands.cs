@@ -20,7 +20,6 @@ internal sealed class OfflineCommands
     /// <summary>The highest exit status that the replica's program gives by itself.</summary>
     private const int FoundDamage = 3;
 
-    private readonly Option<string> _cluster = Cli.ClusterOption();
     private readonly Option<bool> _json = new("--json") { Description = "One JSON object, for programs" };
 
     private readonly Argument<string> _replica = new("DIR")
@@ -89,11 +88,11 @@ internal sealed class OfflineCommands
     }
 
     private Command Create(string name, string description) =>
-        new(name, description) { _replica, _through, _scratch, _cluster, _json };
+        new(name, description) { _replica, _through, _scratch, Cli.ClusterOption(), _json };
 
     private string DirectoryOf(ParseResult parsed)
     {
-        ClusterDirectory cluster = Cli.Directory(parsed, _cluster);
+        ClusterDirectory cluster = Cli.Directory(parsed);
         if (parsed.GetValue(_replica) is not { } named)
         {
             return Enumerable.Range(0, Limits.MaxReplicas).Select(id => cluster.Replica(new ReplicaId(id)))
@@ -173,7 +172,7 @@ internal sealed class OfflineCommands
         string[] program = Programs.Command(Path.Combine(Programs.ReplicaSource, InstalledProgram.EntryFile));
         using Process child = Process.Start(program[0],
         [
-            program[1], "inspect", directory, Cli.Directory(parsed, _cluster).Path, Path.GetFullPath(scratch),
+            program[1], "inspect", directory, Cli.Directory(parsed).Path, Path.GetFullPath(scratch),
             parsed.GetValue(_through)?.ToString(CultureInfo.InvariantCulture) ?? "",
             parsed.GetValue(_json) ? "json" : "text", output, snapshot,
         ]);

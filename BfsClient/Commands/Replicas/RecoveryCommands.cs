@@ -19,8 +19,7 @@ internal static class RecoveryCommands
 
     public static Command Recover()
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         Option<bool> force = new("--force")
         {
             Description = "Recover it even if another replica is recovering or missing; the drive may hang meanwhile"
@@ -29,14 +28,14 @@ internal static class RecoveryCommands
             + "files and new keys, then compare its state with the others' and repair it. The drive stays usable. "
             + "Ctrl-C stops watching, not the recovery.")
         {
-            id, cluster, force,
+            id, Cli.ClusterOption(), force,
         }.WithExamples("""
             bfs recover 2
             bfs recover 0 --force
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             return Recover(directory, config, Cli.Replica(config, parsed.GetValue(id)!), parsed.GetValue(force));
         });
@@ -45,13 +44,12 @@ internal static class RecoveryCommands
 
     public static Command List()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Argument<string?> id = new("ID") { Description = "Only this replica", Arity = ArgumentArity.ZeroOrOne };
         Option<bool> json = new("--json") { Description = "One JSON object per line, for programs" };
         var command = new Command("recoveries", "List the recoveries of this machine's replicas and any damage "
             + "repaired, oldest first.")
         {
-            id, cluster, json,
+            id, Cli.ClusterOption(), json,
         }.WithExamples("""
             bfs recoveries
             bfs recoveries 2
@@ -59,11 +57,11 @@ internal static class RecoveryCommands
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             ReplicaId[] ids = parsed.GetValue(id) is { } text
                 ? [Cli.Replica(config, text)] : [.. config.Replicas.Select(r => r.Id)];
-            return List(directory, ids, parsed.GetValue(json));
+            List(directory, ids, parsed.GetValue(json));
         });
         return command;
     }
@@ -104,7 +102,7 @@ internal static class RecoveryCommands
         }
     }
 
-    private static int List(ClusterDirectory directory, ReplicaId[] ids, bool json)
+    private static void List(ClusterDirectory directory, ReplicaId[] ids, bool json)
     {
         var records = new List<RecoveryRecord>();
         foreach (ReplicaId id in ids)
@@ -128,6 +126,5 @@ internal static class RecoveryCommands
         {
             Output.Rich.Write(RecoveryReportText.Table(sorted));
         }
-        return 0;
     }
 }

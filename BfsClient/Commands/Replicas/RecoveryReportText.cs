@@ -6,7 +6,6 @@ using static System.FormattableString;
 
 namespace BfsClient.Commands.Replicas;
 
-/// <summary>Formats recovery records for the user.</summary>
 internal static class RecoveryReportText
 {
     /// <summary>At most this many damaged pages are listed; the record has more.</summary>
@@ -72,7 +71,6 @@ internal static class RecoveryReportText
         }
     }
 
-    /// <summary>A table with one row per recovery.</summary>
     public static Table Table(IEnumerable<RecoveryRecord> records)
     {
         Table table = new Table().Border(TableBorder.Rounded)

@@ -11,7 +11,6 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Replicas;
 
-/// <summary>bfs replica start and stop.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class ReplicaCommands
 {
@@ -29,7 +28,7 @@ internal static class ReplicaCommands
             (directory, config, id, parsed) =>
             {
                 logLevel.Export(parsed);
-                return Start(directory, config, id, parsed.GetValue(vote));
+                Start(directory, config, id, parsed.GetValue(vote));
             });
         start.Add(vote);
         start.Add(logLevel);
@@ -37,7 +36,7 @@ internal static class ReplicaCommands
         Command stop = Verb("stop", "Stop one of this machine's replicas, which saves its state. Needs --force if the "
             + "drive would stop without it.", (directory, config, id, parsed) =>
             Stop(directory, config, id, guard.In(parsed)));
-        guard.AddTo(stop);
+        stop.Add(guard);
         return new Command("replica", "Start, stop, replace, restore or set up one replica")
         {
             start,
@@ -51,29 +50,27 @@ internal static class ReplicaCommands
     }
 
     private static Command Verb(string name, string description,
-        Func<ClusterDirectory, ClusterConfig, ReplicaId, ParseResult, int> action)
+        Action<ClusterDirectory, ClusterConfig, ReplicaId, ParseResult> action)
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         var command = new Command(name, description)
         {
-            id, cluster,
+            id, Cli.ClusterOption(),
         }.WithExamples($"""
             bfs replica {name} 2
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            return action(directory, config, Cli.Replica(config, parsed.GetValue(id)!), parsed);
+            action(directory, config, Cli.Replica(config, parsed.GetValue(id)!), parsed);
         });
         return command;
     }
 
     private static Command Replace()
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         Option<string> host = new("--host")
         {
             Description = "The machine that takes its place",
@@ -86,16 +83,13 @@ internal static class ReplicaCommands
         GuardOptions guard = new();
         Command command = new Command("replace", "Put another machine in a replica's place, with a new key, while the "
             + "drive is in use. The machine before counts no more. Needs --force if the host looks wrong, or if the "
-            + "drive would stop.") { id, host, port, keep }.WithExamples("""
+            + "drive would stop.") { id, host, port, keep, publicKey, guard, Cli.ClusterOption() }.WithExamples("""
             bfs replica replace 3 --host e.example --dry-run
             bfs replica replace 3 --host e.example --public-key bfs-key-...
             """);
-        publicKey.AddTo(command);
-        guard.AddTo(command);
-        command.Add(cluster);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig known = ClusterFile.Read(directory.ClusterFile);
             ReplicaId replica = Cli.Replica(known, parsed.GetValue(id)!);
             string successor = parsed.GetValue(host)!.Trim();
@@ -109,16 +103,12 @@ internal static class ReplicaCommands
                 Host = successor,
                 Port = parsed.GetValue(port) ?? changes.Members.Replicas[replica.Value].Port,
             };
-            if (PublicKeyOption.Admit(changes, draft, given, directory.ReplicaKey(replica)) is { } made)
-            {
-                ChangeReport.Print(directory, changes.Members, made);
-            }
-            return 0;
+            changes.Report(PublicKeyOption.Admit(changes, draft, given, directory.ReplicaKey(replica)));
         });
         return command;
     }
 
-    private static int Start(ClusterDirectory directory, ClusterConfig known, ReplicaId id, bool vote)
+    private static void Start(ClusterDirectory directory, ClusterConfig known, ReplicaId id, bool vote)
     {
         // After a lost disk members/ may be missing, and the replica's key may be a later one.
         ClusterConfig members = CurrentMembers.Fetch(directory, known);
@@ -142,10 +132,9 @@ internal static class ReplicaCommands
                 processes.ReportBlank(Output.Say);
             }
         }
-        return 0;
     }
 
-    private static int Stop(ClusterDirectory directory, ClusterConfig members, ReplicaId id, Caution caution)
+    private static void Stop(ClusterDirectory directory, ClusterConfig members, ReplicaId id, Caution caution)
     {
         var processes = new ReplicaProcesses(directory, members);
         processes.RequireLocal(id);
@@ -170,6 +159,5 @@ internal static class ReplicaCommands
         {
             Output.Say($"stopped replica {id.Value}; its state is saved");
         }
-        return 0;
     }
 }

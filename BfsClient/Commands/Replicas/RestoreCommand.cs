@@ -17,22 +17,23 @@ internal static class RestoreCommand
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
-        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string> id = Cli.ReplicaArgument();
         Argument<string?> name = new("STATE")
         {
             Description = "The state to put back; without it, the states are listed",
             Arity = ArgumentArity.ZeroOrOne,
         };
         Command command = new Command("restore", "Put back a state that was set aside in a stopped replica's "
-            + "evidence/. Its present state is set aside in turn; nothing is deleted.") { id, name, cluster }
-            .WithExamples("""
+            + "evidence/. Its present state is set aside in turn; nothing is deleted.")
+        {
+            id, name, Cli.ClusterOption(),
+        }.WithExamples("""
                 bfs replica restore 2
                 bfs replica restore 2 state-20260517-112233
                 """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
             IReadOnlyList<ArchivedState> states = new StateArchive(directory, replica).List(config);
@@ -48,7 +49,6 @@ internal static class RestoreCommand
             {
                 List(replica, states);
             }
-            return 0;
         });
         return command;
     }

@@ -29,7 +29,6 @@ internal static class ServiceCommands
 
     private static Command Install()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<string[]> mounts = new("--mount")
         {
             Description = "Mount the drive here, too; made if it does not exist",
@@ -52,7 +51,7 @@ internal static class ServiceCommands
             + "start again what fails, as the user who owns the cluster's directory. Starts them now, too, and "
             + "restarts those whose options have changed.")
         {
-            cluster, mounts, options, metrics, logLevel, dryRun,
+            Cli.ClusterOption(), mounts, options, metrics, logLevel, dryRun,
         }.WithExamples("""
             bfs service install --dry-run
             sudo bfs service install --cluster /srv/bfs
@@ -60,7 +59,7 @@ internal static class ServiceCommands
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             string owner = Programs.OwnerOf(directory.Path);
             string[] mountPoints = [.. (parsed.GetValue(mounts) ?? []).Select(MountPoints.Resolve)];
@@ -147,17 +146,16 @@ internal static class ServiceCommands
 
     private static Command Uninstall()
     {
-        Option<string> cluster = Cli.ClusterOption();
         var command = new Command("uninstall", "Stop the services of a cluster on this machine, and remove them. Its "
             + "files stay.")
         {
-            cluster,
+            Cli.ClusterOption(),
         }.WithExamples("""
             sudo bfs service uninstall --cluster /srv/bfs
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             RequireSystemd("uninstall", directory);
             IReadOnlyList<ServiceUnit> units = RequireUnits(directory);
             string[] names = [.. units.Select(unit => unit.Name)];
@@ -175,18 +173,16 @@ internal static class ServiceCommands
                 MountHelpers.Remove(Programs.Self);
             }
             Output.Say("stopped and removed " + string.Join(", ", names));
-            return 0;
         });
         return command;
     }
 
     private static Command Status()
     {
-        Option<string> cluster = Cli.ClusterOption();
         var command = new Command("status", "Show the services of a cluster on this machine. The exit code is 0 if all "
             + "of them run, otherwise 1.")
         {
-            cluster,
+            Cli.ClusterOption(),
         }.WithExamples("""
             bfs service status
             """);
@@ -195,7 +191,7 @@ internal static class ServiceCommands
             RequireRunning(AskOwnManager);
             Table table = new Table().Border(TableBorder.Rounded).AddColumns("service", "is", "at boot");
             bool allRun = true;
-            foreach (ServiceUnit unit in RequireUnits(Cli.Directory(parsed, cluster)))
+            foreach (ServiceUnit unit in RequireUnits(Cli.Directory(parsed)))
             {
                 string state = Systemd.PropertyOf(unit.Name, "ActiveState");
                 allRun &= state == "active";

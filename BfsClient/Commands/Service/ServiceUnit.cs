@@ -16,7 +16,6 @@ internal sealed record ServiceUnit(string Name, string Text)
     private const string ServiceSection = "\n[Service]\n";
     private const string LevelSetting = "Environment=" + LogLevels.Variable + "=";
 
-    /// <summary>The prefix of all BFS units.</summary>
     private const string Prefix = "bfs-";
 
     public string Path => System.IO.Path.Combine(Systemd.UnitDirectory, Name);
@@ -70,7 +69,6 @@ internal sealed record ServiceUnit(string Name, string Text)
                 StringComparison.Ordinal),
         };
 
-    /// <summary>The units of a cluster that are installed.</summary>
     public static IReadOnlyList<ServiceUnit> Installed(ClusterDirectory directory) =>
         [.. Installed().Where(unit => unit.BelongsTo(directory))];
 
@@ -78,7 +76,6 @@ internal sealed record ServiceUnit(string Name, string Text)
     public bool BelongsTo(ClusterDirectory directory) =>
         Text.Split('\n')[0].TrimEnd('/') == (ClusterHeader + Systemd.Line(directory.Path)).TrimEnd('/');
 
-    /// <summary>The installed units of all clusters.</summary>
     public static IEnumerable<ServiceUnit> Installed() => !Directory.Exists(Systemd.UnitDirectory) ? []
         : Directory.EnumerateFiles(Systemd.UnitDirectory, Prefix + "*.service").Order(StringComparer.Ordinal)
             .Select(path => new ServiceUnit(System.IO.Path.GetFileName(path), File.ReadAllText(path)))

@@ -19,7 +19,7 @@ internal static class MoveReport
     {
         int id = replica.Id.Value;
         return $"replica {id} is at {UserText.Of(replica.Host)}, UDP port {replica.Port} from now on"
-            + (Busy.While($"waiting for replica {id} at its new address", () => Returns(replica))
+            + (Returns(replica)
                 ? ", and answers there"
                 : ", but does not answer there yet. If that is another machine, stop the replica, copy cluster.json "
                     + $"and members/ there, and move replica-{id}/, keys/replica-{id}.key and any keys/"
@@ -32,14 +32,9 @@ internal static class MoveReport
     private static bool Returns(ReplicaInfo replica)
     {
         using var self = Process.GetCurrentProcess();
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < RestartTimeout; Thread.Sleep(PollInterval))
-        {
-            if (MonitorClient.AskAsync(replica, AnswerTimeout).GetAwaiter().GetResult()?.UptimeMicros
-                < (DateTime.Now - self.StartTime).TotalMicroseconds)
-            {
-                return true;
-            }
-        }
-        return false;
+        return Busy.Until($"waiting for replica {replica.Id.Value} at its new address",
+            () => MonitorClient.AskAsync(replica, AnswerTimeout).GetAwaiter().GetResult()?.UptimeMicros
+                < (DateTime.Now - self.StartTime).TotalMicroseconds,
+            RestartTimeout, PollInterval);
     }
 }

@@ -7,7 +7,6 @@ using BfsCore.Hosting.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
 
-/// <summary>Writes the arguments of an operation.</summary>
 internal delegate void Arguments(ref WireWriter writer);
 
 /// <summary>An operation without its caller, who depends on the client that sends it.</summary>

@@ -8,7 +8,7 @@ using BfsCore.Hosting;
 namespace BfsClient.Commands.Snapshots;
 
 /// <summary>--cluster and --mount, for one command that works on a drive, mounted or not.</summary>
-internal sealed class DriveOptions
+internal sealed class DriveOptions : IOptionGroup
 {
     private readonly Option<string> _cluster = Cli.ClusterOption();
 
@@ -31,16 +31,12 @@ internal sealed class DriveOptions
     public static string Resolve(string path) =>
         OperatingSystem.IsLinux() ? MountFinder.Resolve(path, MountPoints) : Path.GetFullPath(path);
 
-    public void AddTo(Command command)
-    {
-        command.Add(_cluster);
-        command.Add(_mount);
-    }
+    public Option[] Options => [_cluster, _mount];
 
     /// <param name="path">The command's argument; if it is on a drive, that is meant.</param>
     public DriveConnection Connect(ParseResult parsed, string? path = null)
     {
-        ClusterDirectory cluster = Cli.Directory(parsed, _cluster);
+        ClusterDirectory cluster = Cli.Directory(parsed);
         bool isNamed = parsed.GetResult(_cluster) is { Implicit: false };
         if ((parsed.GetValue(_mount) ?? (isNamed ? null : ImpliedMount(cluster, path))) is not { } mount)
         {

@@ -23,11 +23,10 @@ internal static class SnapshotCommands
         Option<bool> json = JsonOption();
         DriveOptions options = new();
         Command command = new Command("create", "Take a snapshot of the whole drive, with every file that any mount "
-            + "has closed. Only the administrators can delete it.") { name, json }.WithExamples("""
+            + "has closed. Only the administrators can delete it.") { name, json, options }.WithExamples("""
             bfs snapshot create before-upgrade
             cp ~/bfs/.snapshots/before-upgrade/thesis.tex ~/bfs/
             """);
-        options.AddTo(command);
         command.SetAction(parsed =>
         {
             CheckName(parsed.GetValue(name)!);
@@ -41,7 +40,6 @@ internal static class SnapshotCommands
                     + (list.IsHidden ? "" : $"; its files are in .snapshots/{taken.Name} in the drive's root"));
             SnapshotText.WarnIfIncomplete(taken);
             SnapshotText.WarnIfHidden(list);
-            return 0;
         });
         return command;
     }
@@ -66,11 +64,10 @@ internal static class SnapshotCommands
         Option<bool> json = JsonOption();
         DriveOptions options = new();
         Command command = new Command("list", "Show the snapshots, what deleting each would free, the schedule, and a "
-            + "running restore.") { json }.WithExamples("""
+            + "running restore.") { json, options }.WithExamples("""
             bfs snapshot list
             bfs snapshot list --json | jq -r '.snapshots[-1].name'
             """);
-        options.AddTo(command);
         command.SetAction(parsed =>
         {
             using DriveConnection drive = options.Connect(parsed);
@@ -84,7 +81,6 @@ internal static class SnapshotCommands
                 SnapshotText.Print(list);
                 SnapshotText.WarnIfHidden(list);
             }
-            return 0;
         });
         return command;
     }
@@ -101,12 +97,11 @@ internal static class SnapshotCommands
         DriveOptions options = new();
         Command command = new Command("diff", "List the paths that were added, removed or changed from A to B.")
         {
-            from, to, json,
+            from, to, json, options,
         }.WithExamples("""
             bfs snapshot diff before-upgrade
             bfs snapshot diff auto-2026-03-01-0900 auto-2026-03-01-1000 --json
             """);
-        options.AddTo(command);
         command.SetAction(parsed =>
         {
             TreeDiff diff;

@@ -21,17 +21,14 @@ internal static class SnapshotDeleteCommand
         GuardOptions guard = new();
         DriveOptions options = new();
         Command command = new Command("delete", "Delete snapshots that have reached their minimum age. Needs the "
-            + "administrators' signatures.") { names, noWait }.WithExamples("""
+            + "administrators' signatures.") { names, noWait, guard, options }.WithExamples("""
             bfs snapshot delete before-upgrade
             bfs snapshot delete monday tuesday --dry-run
             """);
-        guard.AddTo(command);
-        options.AddTo(command);
         command.SetAction(parsed =>
         {
             using DriveConnection drive = options.Connect(parsed);
             Delete(drive, parsed.GetValue(names)!, guard.In(parsed), waits: !parsed.GetValue(noWait));
-            return 0;
         });
         return command;
     }

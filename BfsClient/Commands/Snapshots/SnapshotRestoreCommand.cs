@@ -10,7 +10,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Snapshots;
 
-/// <summary>bfs snapshot restore.</summary>
 internal static class SnapshotRestoreCommand
 {
     public static Command Create()
@@ -34,13 +33,12 @@ internal static class SnapshotRestoreCommand
         Command command = new Command("restore", "Make a path equal to its state in a snapshot, removing what was "
             + "added since. A new snapshot keeps the present state.")
         {
-            name, path, cancel, force, dryRun, yes, json,
+            name, path, cancel, force, dryRun, yes, json, options,
         }.WithExamples("""
             bfs snapshot restore before-upgrade ~/bfs/projects
             bfs snapshot restore auto-2026-03-01-0900 --dry-run
             bfs snapshot restore --cancel
             """);
-        options.AddTo(command);
         command.SetAction(parsed =>
         {
             bool hasName = parsed.GetValue(name) is not null;
@@ -63,7 +61,6 @@ internal static class SnapshotRestoreCommand
             {
                 Cancel(new DriveSnapshots(drive.Invoke), parsed.GetValue(json));
             }
-            return 0;
         });
         return command;
     }

@@ -47,8 +47,8 @@ internal sealed class SnapshotScheduleCommand
             bfs snapshot schedule --off --dry-run
             """);
         Array.ForEach<Option>([.. self._counts, self._keep, self._off, self._json], command.Add);
-        self._guard.AddTo(command);
-        self._drive.AddTo(command);
+        command.Add(self._guard);
+        command.Add(self._drive);
         command.SetAction(self.Run);
         return command;
     }
@@ -59,7 +59,7 @@ internal sealed class SnapshotScheduleCommand
             : throw UsageError.Of(
                 $"a schedule keeps at most {SnapshotSchedule.MaxKept} snapshots, of all periods together");
 
-    private int Run(ParseResult parsed)
+    private void Run(ParseResult parsed)
     {
         uint?[] counts = [.. _counts.Select(option => parsed.GetValue(option) ?? (parsed.GetValue(_off) ? 0 : null))];
         long? keepNanos =
@@ -83,7 +83,7 @@ internal sealed class SnapshotScheduleCommand
             Output.Say(parsed.GetValue(_json)
                 ? JsonSerializer.Serialize(ScheduleRow.Of(now), SnapshotRowsJson.Default.ScheduleRow)
                 : $"schedule{(onlyShows ? "" : ", as before")}: {DriveCommandText.Of(now)}");
-            return 0;
+            return;
         }
         Caution caution = _guard.In(parsed);
         caution.Accept(ScheduleRules.Risks(list, next));
@@ -97,6 +97,5 @@ internal sealed class SnapshotScheduleCommand
             SignedEffects.CheckAfter(snapshots.Ask(), command);
             Output.Say($"schedule from now on: {DriveCommandText.Of(next)}\nit was: {DriveCommandText.Of(now)}");
         }
-        return 0;
     }
 }

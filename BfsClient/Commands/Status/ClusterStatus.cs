@@ -66,7 +66,6 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>How many more replicas may fail while the drive still works.</summary>
     public int FaultsTolerated => Math.Max(0, Enumerable.Range(0, Config.N).Count(this.IsDependable) - Config.Quorum);
 
-    /// <summary>The replicas that answer.</summary>
     public IReadOnlyList<int> Answering => [.. Enumerable.Range(0, Config.N).Where(i => Answers[i] is not null)];
 
     /// <summary>

@@ -19,12 +19,7 @@ internal enum HealthLevel
 internal sealed record HealthCheck(string Name, HealthLevel Level, string Cause, string? Remedy = null)
 {
     /// <summary>"ok", "warning" or "critical".</summary>
-    public string LevelName => Level switch
-    {
-        HealthLevel.Ok => "ok",
-        HealthLevel.Warning => "warning",
-        _ => "critical",
-    };
+    public string LevelName => Level.ToString().ToLowerInvariant();
 }
 
 /// <summary>The checks' names. Scripts, metrics and alert rules refer to them, so they never change.</summary>

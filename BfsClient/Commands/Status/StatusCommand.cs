@@ -17,7 +17,6 @@ internal static class StatusCommand
 
     public static Command Create()
     {
-        Option<string> cluster = Cli.ClusterOption();
         Option<bool> json = new("--json") { Description = "One JSON object, for programs" };
         Option<bool> watch = new("--watch")
         {
@@ -33,7 +32,7 @@ internal static class StatusCommand
         var command = new Command("status", "Show what each replica is doing, and the health checks. The exit code is "
             + "0 if enough replicas answer for the drive to work, otherwise 1.")
         {
-            cluster, json, watch, wait, check,
+            Cli.ClusterOption(), json, watch, wait, check,
         }.WithExamples("""
             bfs status
             bfs status --watch
@@ -44,7 +43,7 @@ internal static class StatusCommand
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config;
             try
             {

@@ -75,7 +75,6 @@ internal static class StatusText
         return Colored(failing, Availability(status, failing));
     }
 
-    /// <summary>A row for each check.</summary>
     public static Table Checks(ClusterStatus status)
     {
         IReadOnlyList<HealthCheck> checks = status.Checks;

@@ -27,9 +27,7 @@ internal static class Output
         }
     }
 
-    /// <summary>Writes to standard output.</summary>
     public static void Say(string line) => Console.Out.WriteLine(UserText.Message(line));
 
-    /// <summary>Writes to standard error.</summary>
     public static void Warn(string line) => Console.Error.WriteLine(UserText.Message(line));
 }

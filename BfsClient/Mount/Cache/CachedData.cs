@@ -50,13 +50,18 @@ internal sealed unsafe class CachedData(CachedInode inode, long ctimeNanos, Cach
     /// <summary>Its node in the LRU list of the <see cref="DataCache"/>.</summary>
     public LinkedListNode<CachedData>? LruNode { get; set; }
 
-    /// <summary>The size of the buffer.</summary>
     public int CapacityBytes { get; private set; }
 
     private Span<byte> Bytes => new(_memory, CapacityBytes);
 
     /// <summary>A later reply has the same change time.</summary>
-    public void Confirm(in CacheStamp later) => Stamp = IsExact ? Stamp.Max(later) : Stamp;
+    public void Confirm(in CacheStamp later)
+    {
+        if (IsExact)
+        {
+            Stamp = Stamp.Max(later);
+        }
+    }
 
     /// <summary>Takes the change time of a local mutation that the data already contains.</summary>
     /// <param name="isLeased">No other mount can have changed the file before that mutation.</param>
@@ -76,7 +81,6 @@ internal sealed unsafe class CachedData(CachedInode inode, long ctimeNanos, Cach
         CapacityBytes = capacity;
     }
 
-    /// <summary>Frees the buffer.</summary>
     public void Release()
     {
         NativeMemory.Free(_memory);

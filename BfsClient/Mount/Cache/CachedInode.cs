@@ -82,7 +82,6 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>The last attributes received, valid or not.</summary>
     public ref readonly FileAttributes Last => ref _attributes;
 
-    /// <summary>The stamp of the attributes.</summary>
     public CacheStamp Stamp => _stamp;
 
     /// <summary>The attributes as the replicas would return them now.</summary>

@@ -48,7 +48,6 @@ internal sealed class ClientCache
     /// <summary>The stamp for a request that is sent now.</summary>
     public CacheStamp Stamp() => Validity.Stamp(Inodes.LastMutation);
 
-    /// <inheritdoc cref="CachedInode.LeaseStamp"/>
     public long LeaseStampOf(FileHandle directory) => Inodes.Find(directory)?.LeaseStamp ?? CacheStamp.NoLease;
 
     /// <summary>The directory's lease stamp, if a leased dentry maps the name to this file.</summary>
@@ -56,7 +55,6 @@ internal sealed class ClientCache
         Inodes.Find(directory) is { Dentries: { } dentries } parent
             && dentries.TryFind(name, out FileHandle named) && named == file ? parent.LeaseStamp : CacheStamp.NoLease;
 
-    /// <inheritdoc cref="Validity.Holds"/>
     public bool LeaseHolds(FileHandle file, long stamp) => Validity.Holds(file, stamp);
 
     /// <summary>Leased attributes. For a file that is open or was mutated here, any within their TTL.</summary>

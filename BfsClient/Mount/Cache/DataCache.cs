@@ -3,7 +3,6 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Cache;
 
 /// <summary>The mount's cached file data: whole files, bounded in total size, with LRU eviction.</summary>
-/// <param name="maxBytes">The capacity.</param>
 internal sealed class DataCache(long maxBytes)
 {
     /// <summary>Larger files are not cached: an Open returns no more.</summary>

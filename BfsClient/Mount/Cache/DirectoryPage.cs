@@ -27,7 +27,6 @@ internal sealed class DirectoryPage
 
     public bool IsAtEnd => _next == _entries.Count;
 
-    /// <summary>Starts a page at a cookie.</summary>
     public void Begin(ulong cookie, in CacheStamp stamp)
     {
         _entries.Clear();

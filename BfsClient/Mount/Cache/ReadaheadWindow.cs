@@ -1,5 +1,4 @@
 using BfsClient.Mount.Async;
-using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Cache;
 

@@ -23,7 +23,6 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         "install Dokany 2 (Dokan_x64.msi of https://github.com/dokan-dev/dokany/releases), "
         + "restart Windows if it asks for it, and mount again";
 
-    /// <summary>The maximum length of a volume label.</summary>
     private const int MaxLabel = 32;
 
     /// <summary>"B:\"</summary>
@@ -64,7 +63,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     /// <param name="root">The directory to mount.</param>
     /// <param name="user">The credentials of all users of this machine.</param>
     /// <param name="warn">Receives errors that cannot be returned to programs.</param>
-    public static DokanFrontEnd Over(EventLoop loop, IVfsOperations operations, FileHandle root, Caller user,
+    public static DokanFrontEnd Over(EventLoop loop, FileOperations operations, FileHandle root, Caller user,
         RelayOptions options, Action<string> warn)
     {
         user = EffectiveUser.Of(user, options.Rights);

@@ -34,7 +34,7 @@ internal readonly record struct Requirement(FileAttributes File, uint Access, bo
 }
 
 /// <summary>Lists the permission checks of one call, from the current attributes of its files.</summary>
-internal sealed class CallRequirements(IVfsOperations files, FuseRequest request)
+internal sealed class CallRequirements(FileOperations files, FuseRequest request)
 {
     private const uint Sticky = 0x200;
     private const uint ToChangeNames = AccessMask.Write | AccessMask.Execute;

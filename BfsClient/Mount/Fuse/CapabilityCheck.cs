@@ -9,7 +9,7 @@ namespace BfsClient.Mount.Fuse;
 /// capabilities that an overlay lends; or if the caller's own capabilities pass each check.
 /// </summary>
 /// <param name="kernelReadsAcls">The mount has extended attributes.</param>
-internal sealed class CapabilityCheck(IVfsOperations files, KernelRights rights, KernelDentries names,
+internal sealed class CapabilityCheck(FileOperations files, KernelRights rights, KernelDentries names,
     bool kernelReadsAcls, Func<Caller, ProcessCapabilities> capabilitiesOf)
 {
     /// <param name="request">Its caller counts as capable already, so that all its files can be examined.</param>

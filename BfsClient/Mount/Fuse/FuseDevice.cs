@@ -2,19 +2,15 @@ using System.Runtime.InteropServices;
 
 namespace BfsClient.Mount.Fuse;
 
-/// <summary>The outcome of reading the device.</summary>
 internal enum FuseReadResult
 {
-    /// <summary>A message was read.</summary>
     Message,
 
     /// <summary>Nothing more for now.</summary>
     Empty,
 
-    /// <summary>The drive was unmounted.</summary>
     Unmounted,
 
-    /// <summary>The connection was aborted.</summary>
     Aborted,
 }
 

@@ -68,11 +68,7 @@ internal static unsafe class FuseHelper
 
     private static Process? Start(string[] arguments, int socket, out string error)
     {
-        ProcessStartInfo start = new(Program) { RedirectStandardError = true, WorkingDirectory = "/" };
-        foreach (string argument in arguments)
-        {
-            start.ArgumentList.Add(argument);
-        }
+        ProcessStartInfo start = new(Program, arguments) { RedirectStandardError = true, WorkingDirectory = "/" };
         if (socket >= 0)
         {
             start.Environment[SocketVariable] = socket.ToString(CultureInfo.InvariantCulture);

@@ -109,7 +109,6 @@ internal enum FuseAttrValid : uint
     MtimeNow = 1 << 8,
 }
 
-/// <summary>Constants of the protocol.</summary>
 internal static class FuseConstants
 {
     public const uint Major = 7;

@@ -108,7 +108,6 @@ internal sealed class FuseSession
     /// <summary>The requests whose callers still wait.</summary>
     public IEnumerable<PendingCall> Pending => _requests.All.Where(r => !r.Abandoned).Select(r => r.ToPending());
 
-    /// <inheritdoc cref="RequestTable.ExpectsCall"/>
     public bool ExpectsCall() => _requests.ExpectsCall();
 
     /// <summary>One message from the device. Data that is too short or contradicts itself is refused.</summary>

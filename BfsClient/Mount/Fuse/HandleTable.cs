@@ -8,7 +8,6 @@ internal sealed class HandleTable
     private readonly List<OpenFile?> _files = [null];
     private readonly Stack<int> _free = new();
 
-    /// <summary>Files that are open.</summary>
     public int Count => _files.Count - 1 - _free.Count;
 
     /// <summary>A number for the file, never zero.</summary>

@@ -40,7 +40,6 @@ internal sealed unsafe class IoRing : IDisposable
         _submissions = MappedMemory.Of(_descriptor, SubmissionsOffset, Depth * sizeof(Submission));
     }
 
-    /// <summary>Free slots in the submission queue.</summary>
     public int FreeSlots => Depth - (int)(Word(_layout.SubmittedTail) - Word(_layout.SubmittedHead));
 
     /// <summary>Enables the ring for the calling thread.</summary>

@@ -92,10 +92,8 @@ internal sealed class KernelView
         }
     }
 
-    /// <inheritdoc cref="KernelSize.Offered"/>
     public void SizeOffered(ulong node, ulong size) => SetSize(node, SizeOf(node).Offered(size));
 
-    /// <inheritdoc cref="KernelSize.Raised"/>
     public void SizeRaised(ulong node, ulong size) => SetSize(node, SizeOf(node).Raised(size));
 
     /// <summary>

@@ -34,7 +34,7 @@ internal sealed class ListingRequests(FileOperations files, RequestTable request
             TryPutEntry(buffer.AsSpan(head + length, size - length), directory, entry, plus, out int used))
         {
             length += used;
-            files.NextEntry(directory);
+            directory.NextEntry();
         }
         requests.ReplyData(request, Errno.Ok, buffer, length);
         buffers.Return(buffer);

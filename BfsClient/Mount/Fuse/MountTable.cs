@@ -26,18 +26,8 @@ internal static class MountTable
     /// <summary>Whether a file system is mounted anywhere, by the number of its device.</summary>
     public static bool Has(string device) => Lines().Any(line => Parse(line)?.Device == device);
 
-    internal static MountEntry? Find(IEnumerable<string> lines, string mountPoint)
-    {
-        MountEntry? found = null;
-        foreach (string line in lines)
-        {
-            if (Parse(line) is { FileSystemType: not "autofs" } entry && entry.MountPoint == mountPoint)
-            {
-                found = entry;
-            }
-        }
-        return found;
-    }
+    internal static MountEntry? Find(IEnumerable<string> lines, string mountPoint) => lines.Select(Parse)
+        .LastOrDefault(entry => entry is { FileSystemType: not "autofs" } && entry.MountPoint == mountPoint);
 
     /// <summary>Only a line feed ends a line: the kernel leaves a carriage return in a path as it is.</summary>
     private static string[] Lines() => File.ReadAllText(Path).Split('\n');

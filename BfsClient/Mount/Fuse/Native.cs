@@ -36,12 +36,8 @@ internal static unsafe partial class Native
     public const int ENOENT = 2;
     public const int EINTR = 4;
     public const int EAGAIN = 11;
-    public const int EACCES = 13;
     public const int EBUSY = 16;
     public const int ENODEV = 19;
-    public const int EINVAL = 22;
-    public const int ENXIO = 6;
-    public const int EPERM = 1;
     public const int ETIME = 62;
     public const int ECONNABORTED = 103;
     public const int ENOTCONN = 107;

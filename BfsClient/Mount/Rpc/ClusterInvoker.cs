@@ -66,21 +66,16 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     /// <inheritdoc cref="BftClient.OperationsLost"/>
     internal EventQueue<Unit> Rollbacks { get; } = new();
 
-    /// <inheritdoc cref="BftClient.HasVersion8"/>
     internal bool HasVersion8 => _client.HasVersion8;
 
     internal ClientId Id => _client.Id;
 
-    /// <inheritdoc cref="BftClient.CarriesBulk"/>
     internal bool CarriesBulk => _client.CarriesBulk;
 
-    /// <inheritdoc cref="BftClient.Members"/>
     internal ClusterConfig Members => _client.Members;
 
-    /// <inheritdoc cref="BftClient.KeyCounter"/>
     internal ulong KeyCounter => _client.KeyCounter;
 
-    /// <inheritdoc cref="BftClient.Accusations"/>
     internal IReadOnlyList<Accusation> Accusations => _client.Accusations;
 
     /// <summary>The replicas' view, according to their replies.</summary>

@@ -16,7 +16,6 @@ internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle? 
     /// <summary>In place of the list: retain any file.</summary>
     private const ushort Any = 0xFFFF;
 
-    /// <summary>The maximum size of the encoding.</summary>
     public const int MaxBytes = sizeof(ushort) + ((FileLimits.MaxHeldHandles + 1) * FileHandle.SizeBytes);
 
     public void Write(ref WireWriter writer)

@@ -86,7 +86,6 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
         return status == Errno.Ok && !body.Ok ? Errno.EIO : status;
     }
 
-    /// <summary>The size of an encoded name.</summary>
     protected static int BytesOf(byte[] name) => sizeof(ushort) + name.Length;
 }
 
@@ -147,7 +146,6 @@ internal sealed class RemoveMutation(FileOp op, Credentials cred, FileHandle dir
     }
 }
 
-/// <summary>Rename.</summary>
 internal sealed class RenameMutation(Credentials cred, FileHandle directory, byte[] name, FileHandle newDirectory,
     byte[] newName, RenameFlags flags, FilesInUse inUse) : Mutation(FileOp.Rename, cred, directory)
 {
@@ -170,7 +168,6 @@ internal sealed class RenameMutation(Credentials cred, FileHandle directory, byt
     }
 }
 
-/// <summary>Link.</summary>
 internal sealed class LinkMutation(Credentials cred, FileHandle file, FileHandle directory, byte[] name)
     : Mutation(FileOp.Link, cred, file)
 {
@@ -186,7 +183,6 @@ internal sealed class LinkMutation(Credentials cred, FileHandle file, FileHandle
     }
 }
 
-/// <summary>SetAttr.</summary>
 internal sealed class SetAttrMutation(Credentials cred, FileHandle file, AttributeChange change)
     : Mutation(FileOp.SetAttr, cred, file)
 {

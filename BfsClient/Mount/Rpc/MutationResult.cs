@@ -15,7 +15,6 @@ internal readonly record struct MutationResult(FileAttributes Created, FileHandl
     /// <summary>A Create found an existing file.</summary>
     public bool Existed { get; init; }
 
-    /// <summary>Bytes that a Copy has copied.</summary>
     public uint Copied { get; private init; }
 
     /// <summary>The inode that has become an orphan; zero if none.</summary>

@@ -1,6 +1,5 @@
 namespace BfsClient.FileSystem;
 
-/// <summary>How a file is opened.</summary>
 [Flags]
 public enum OpenMode
 {

@@ -10,7 +10,6 @@ namespace BfsClient.Mount.Rpc;
 /// </summary>
 /// <param name="self">The credentials of recalls.</param>
 /// <param name="nowMicros">A monotonic clock.</param>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func<long> nowMicros,
     Action<TimeSpan, Action> after) : IRpcInvoker
 {

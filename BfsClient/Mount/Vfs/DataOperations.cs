@@ -9,7 +9,7 @@ namespace BfsClient.Mount.Vfs;
 internal sealed class DataOperations(MountStackOptions options, ClientCache cache, CacheUpdater updater,
     WriteBuffer writes, FileReader reader, LossGuard guard)
 {
-    /// <inheritdoc cref="IVfsOperations.ReadAsync"/>
+    /// <inheritdoc cref="FileOperations.ReadAsync"/>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
         if (file.HasLostLocks)
@@ -26,12 +26,12 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
             ? reader.ReadAsync(file, offset, destination, call) : FlushThenReadAsync(file, offset, destination, call);
     }
 
-    /// <inheritdoc cref="IVfsOperations.WriteAsync"/>
+    /// <inheritdoc cref="FileOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends, bool mayContinue) =>
         guard.IsReadOnly ? new(Errno.EROFS) : BufferAsync(file, offset, data, keepSetId, appends, mayContinue);
 
-    /// <inheritdoc cref="IVfsOperations.WritePagesAsync"/>
+    /// <inheritdoc cref="FileOperations.WritePagesAsync"/>
     public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
         BufferAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
 
@@ -65,7 +65,7 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
             : AcknowledgeAsync(inode);
     }
 
-    /// <inheritdoc cref="IVfsOperations.TryGetDirtySize"/>
+    /// <inheritdoc cref="FileOperations.TryGetDirtySize"/>
     public bool TryGetDirtySize(OpenFile file, out FileAttributes attributes)
     {
         attributes = file.Inode.Cached.Last;

@@ -7,28 +7,30 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// The replicated file system as a front end sees it. A facade without state: it resolves each caller's credentials and
-/// forwards the call. <see cref="MountStack"/> connects the components.
+/// forwards the call. <see cref="MountStack"/> connects the components. Used by the loop's thread only.
+/// Names and paths are bytes; arguments passed as spans are copied before the call returns. Errors are Linux's.
 /// </summary>
 internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLeases leases, CredentialSource credentials,
     InodeReader inodeReader, StatfsCache statfs, PendingRemovals removals, Heartbeat heartbeat, LockManager locks,
     ListingOperations listings, AttributeOperations attributes, XattrOperations xattrs, NameOperations names,
     OpenFiles files, OpenOperations opens, DataOperations contents, SeekOperations seeks, RangeOperations ranges,
-    QuotaOperations quotas, SyncOperations syncs, FrontEndEvents events) : IVfsOperations
+    QuotaOperations quotas, SyncOperations syncs, FrontEndEvents events)
 {
     public FrontEndEvents Events => events;
 
     /// <summary>For front ends that check their system's caches against the lease.</summary>
     public ClientCache Cache => cache;
 
-    /// <inheritdoc cref="LockLeases.Holds"/>
     public bool IsDelegated(FileHandle file) => leases.Holds(file);
 
     /// <summary>Counts this mount's completed unlinks and renames; see <see cref="PinAsync"/>.</summary>
     public long Removals => removals.Ended;
 
+    /// <summary>By the credentials that the replicas get.</summary>
     public bool IsInGroup(in Caller caller, uint group) =>
         group == caller.Gid || credentials.Of(caller).IsInGroup(group);
 
+    /// <summary>Cancels the operations of an interrupted call that were not sent yet.</summary>
     public void Interrupt(CallToken call)
     {
         call.Interrupted = true;
@@ -38,31 +40,46 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     public ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent,
         ReadOnlySpan<byte> name) => attributes.LookupAsync(credentials.Of(caller), parent, name, caller.Call);
 
+    /// <summary>Attributes that cover every write acknowledged here.</summary>
     public ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Caller caller, FileHandle file) =>
         attributes.GetAsync(credentials.Of(caller), file, caller.Call);
 
+    /// <summary>
+    /// The current mode and owner, never from the TTL cache, also for a file that is open or was mutated here.
+    /// </summary>
     public ValueTask<Outcome<FileAttributes>> GetCurrentAttrAsync(in Caller caller, FileHandle file) =>
         inodeReader.OpenAsync(credentials.Of(caller), file, withContent: false, caller.Call);
 
+    /// <summary>
+    /// The size of a dirty file whose data is cached, without a flush, for callers that need only the size. The other
+    /// attributes are those before the unflushed writes.
+    /// </summary>
     public bool TryGetDirtySize(OpenFile file, out FileAttributes attributes) =>
         contents.TryGetDirtySize(file, out attributes);
 
+    /// <param name="through">
+    /// The open file through which the size is changed; then its opener's credentials apply.
+    /// </param>
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Caller caller, FileHandle file, in AttributeChange change,
         OpenFile? through = null) =>
         attributes.SetAsync(through?.Opener ?? credentials.Of(caller), file, change, caller.Call);
 
+    /// <param name="mask">Read 4, write 2, execute 1.</param>
     public ValueTask<Errno> AccessAsync(in Caller caller, FileHandle file, uint mask) =>
         attributes.AccessAsync(credentials.Of(caller), file, mask, caller.Call);
 
+    /// <summary>Length of the target, bytes.</summary>
     public ValueTask<Outcome<int>> ReadlinkAsync(in Caller caller, FileHandle link, Memory<byte> target) =>
         inodeReader.ReadLinkAsync(credentials.Of(caller), link, target, caller.Call);
 
     public ValueTask<Outcome<DriveStatistics>> StatfsAsync(in Caller caller, FileHandle file) =>
         statfs.GetAsync(credentials.Of(caller), file, caller.Call);
 
+    /// <summary>Returns the length of an extended attribute's value; ENODATA if there is none.</summary>
     public ValueTask<Outcome<int>> GetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
         Memory<byte> value) => xattrs.GetAsync(credentials.Of(caller), file, name, value, caller.Call);
 
+    /// <summary>Returns the length of the list of names, each of which ends with a zero byte.</summary>
     public ValueTask<Outcome<int>> ListXattrAsync(in Caller caller, FileHandle file, Memory<byte> names) =>
         xattrs.ListAsync(credentials.Of(caller), file, names, caller.Call);
 
@@ -70,18 +87,30 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
         ExtendedChange change, ReadOnlySpan<byte> value) =>
         xattrs.SetAsync(credentials.Of(caller), file, name, change, value, caller.Call);
 
+    /// <param name="protection">The file's new flags among <see cref="AttributeFlags.Protection"/>.</param>
     public ValueTask<Outcome<FileAttributes>> ProtectAsync(in Caller caller, FileHandle file,
         AttributeFlags protection) => xattrs.ProtectAsync(credentials.Of(caller), file, protection, caller.Call);
 
+    /// <summary>Sets the quota of a user, or of a directory tree.</summary>
+    /// <param name="file">The directory; for a user, any file on the drive.</param>
+    /// <param name="maxBytes">0: no limit; <see cref="FileLimits.SameQuota"/>: unchanged.</param>
     public ValueTask<Errno> SetQuotaAsync(in Caller caller, FileHandle file, QuotaKind kind, uint uid, ulong maxBytes,
         ulong maxFiles) => quotas.SetAsync(credentials.Of(caller), file, kind, uid, maxBytes, maxFiles, caller.Call);
 
+    /// <summary>
+    /// Lists quotas from a subject on: the subject at which the list continues, <see cref="ulong.MaxValue"/> at the
+    /// end, and then each <see cref="QuotaEntry"/>.
+    /// </summary>
     public ValueTask<Outcome<int>> GetQuotasAsync(in Caller caller, FileHandle file, ulong first,
         Memory<byte> destination) => quotas.ListAsync(credentials.Of(caller), file, first, destination, caller.Call);
 
+    /// <summary>A directory's name in its parent.</summary>
     public ValueTask<Outcome<FoundName>> FindNameAsync(Caller caller, FileHandle directory) =>
         quotas.FindNameAsync(credentials.Of(caller), directory, caller.Call);
 
+    /// <param name="mode">
+    /// Type and permissions, with <see cref="ModeBits.Withheld"/>, as for the other calls that create.
+    /// </param>
     public ValueTask<Outcome<FileAttributes>> MknodAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         uint mode, uint rdev) => names.CreateAsync(
         new CreateMutation(FileOp.Mknod, credentials.Of(caller), parent, name.ToArray(), mode, rdev), caller.Call);
@@ -99,25 +128,18 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
         ReadOnlySpan<byte> name) =>
         names.LinkAsync(new LinkMutation(credentials.Of(caller), file, parent, name.ToArray()), caller.Call);
 
-    public ValueTask<Errno> UnlinkAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name) =>
-        UnlinkAsync(caller, parent, name, seen: default);
-
-    /// <inheritdoc cref="NameOperations.RemoveAsync"/>
     public ValueTask<Errno> UnlinkAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
-        FileHandle seen) => names.RemoveAsync(FileOp.Unlink, credentials.Of(caller), parent, name, seen, caller.Call);
+        FileHandle seen = default) =>
+        names.RemoveAsync(FileOp.Unlink, credentials.Of(caller), parent, name, seen, caller.Call);
 
     public ValueTask<Errno> RmdirAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name) =>
         names.RemoveAsync(FileOp.Rmdir, credentials.Of(caller), parent, name, seen: default, caller.Call);
 
     public ValueTask<Errno> RenameAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
-        FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags) =>
-        RenameAsync(caller, parent, name, newParent, newName, flags, seen: default);
-
-    /// <inheritdoc cref="NameOperations.RenameAsync"/>
-    public ValueTask<Errno> RenameAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
-        FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags, FileHandle seen) =>
+        FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags, FileHandle seen = default) =>
         names.RenameAsync(credentials.Of(caller), parent, name, newParent, newName, flags, seen, caller.Call);
 
+    /// <summary>Opens after revalidating the attributes (close-to-open).</summary>
     public ValueTask<Outcome<OpenFile>> OpenAsync(in Caller caller, FileHandle file, OpenMode mode) =>
         opens.OpenAsync(credentials.Of(caller), file, mode, caller.Call);
 
@@ -126,74 +148,100 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
             credentials.Of(caller), parent, name.ToArray(), mode, mayExist: (openMode & OpenMode.Exclusive) == 0),
             openMode);
 
+    /// <summary>O_TMPFILE: creates a file without a name, which its close removes unless it was linked.</summary>
     public ValueTask<Outcome<OpenFile>> CreateTmpFileAsync(in Caller caller, FileHandle parent, uint mode,
         OpenMode openMode) => opens.CreateAsync(caller,
             new OpaqueMutation(FileOp.CreateUnnamed, credentials.Of(caller), parent, BitConverter.GetBytes(mode)),
             openMode);
 
-    /// <inheritdoc cref="OpenOperations.RevalidateAsync"/>
     public ValueTask<Outcome<FileAttributes>> RevalidateAsync(OpenFile file, CallToken? call) =>
         opens.RevalidateAsync(file, call);
 
     /// <summary>Files that are looked up after this stay usable for a while when another mount removes them.</summary>
     public ValueTask RetainRemovedFilesAsync() => heartbeat.EnsureAsync();
 
-    /// <inheritdoc cref="OpenOperations.PinAsync"/>
     public ValueTask<OpenInode?> PinAsync(in Caller caller, FileHandle file, long removalsBefore) =>
         opens.PinAsync(credentials.Of(caller), file, removalsBefore, caller.Call);
 
     public void Unpin(OpenInode inode) => opens.Unpin(inode);
 
+    /// <summary>The last descriptor is closed; also for directories.</summary>
     public void Release(OpenFile file) => files.Release(file);
 
-    /// <inheritdoc cref="OpenOperations.OpenDirectory"/>
     public OpenFile OpenDirectory(in Caller caller, FileHandle directory) =>
         opens.OpenDirectory(credentials.Of(caller), directory);
 
+    /// <summary>Opens a directory; ESTALE if another mount has removed it.</summary>
     public ValueTask<Outcome<OpenFile>> OpenDirectoryAsync(in Caller caller, FileHandle directory) =>
         opens.OpenDirectoryAsync(credentials.Of(caller), directory, caller.Call);
 
+    /// <summary>Fetches the entries from the cookie on for <see cref="TryPeekEntry"/>.</summary>
+    /// <param name="wantedBytes">About how much the caller will take.</param>
     public ValueTask<Errno> ReadDirectoryAsync(OpenFile directory, ulong cookie, int wantedBytes, CallToken? call) =>
         listings.ReadAsync(directory, cookie, wantedBytes, call);
 
+    /// <summary>The next fetched entry; false if there is none.</summary>
     public bool TryPeekEntry(OpenFile directory, out DirectoryEntry entry) =>
         listings.TryPeekEntry(directory, out entry);
 
-    public void NextEntry(OpenFile directory) => directory.Page!.Step();
-
+    /// <summary>Returns the bytes read: fewer than requested at the end of the file.</summary>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call) =>
         contents.ReadAsync(file, offset, destination, call);
 
+    /// <param name="keepSetId">The file keeps its setuid and setgid bits.</param>
+    /// <param name="appends">
+    /// The data goes to the end of the file at the replicas; without <c>strict</c> only if the file was opened to
+    /// append.
+    /// </param>
+    /// <param name="mayContinue">The next write may be the rest of the same append.</param>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends = false, bool mayContinue = false) =>
         contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
 
+    /// <summary>
+    /// Takes dirty pages of a memory map. The program's stores have succeeded, and it may have closed the file, so a
+    /// mount that a loss has made read-only does not refuse them, but counts them as lost.
+    /// </summary>
     public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
         contents.WritePagesAsync(file, offset, data, keepSetId);
 
+    /// <summary>
+    /// A server-side copy. Returns the bytes copied, 0 at the end of the source. After EOPNOTSUPP the caller must read
+    /// and write.
+    /// </summary>
     public ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target, ulong targetOffset,
         ulong length, CallToken? call) => ranges.CopyAsync(source, sourceOffset, target, targetOffset, length, call);
 
+    /// <summary>Allocates a range of a file, or punches a hole.</summary>
     public ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
         CallToken? call) => ranges.AllocateAsync(file, offset, length, change, call);
 
+    /// <summary>The next data or hole from an offset on; ENXIO beyond the end, and if no data follows.</summary>
     public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>
         seeks.SeekAsync(file, offset, target, call);
 
+    /// <summary>A descriptor is closed: flushes the file's dirty data, and reports write errors.</summary>
+    /// <param name="lockOwner">Its record locks on the file are released, whichever descriptor took them.</param>
     public ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner = 0) => syncs.FlushAsync(file, lockOwner);
 
+    /// <summary>Flushes, and makes all that was done through this mount durable.</summary>
     public ValueTask<Errno> FsyncAsync(OpenFile file) => syncs.FsyncAsync(file);
 
+    /// <summary>An fsync without a file: the error may be that of any write that it has waited for.</summary>
     public ValueTask<Errno> SyncFsAsync() => syncs.SyncFsAsync();
 
-    /// <inheritdoc cref="SyncOperations.WriteBackAsync"/>
     public ValueTask<Errno> WriteBackAsync() => syncs.WriteBackAsync();
 
+    /// <summary>
+    /// Takes, changes or releases a record lock or a whole-file lock. EAGAIN if it conflicts with a lock of another
+    /// program, here or on another machine.
+    /// </summary>
+    /// <param name="waits">Waits until the conflict ends, or the call is interrupted (EINTR).</param>
     public ValueTask<Errno> SetLockAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call) =>
         locks.SetAsync(file, wanted, waits, call);
 
+    /// <summary>A lock that conflicts with the wanted one; null if there is none.</summary>
     public ValueTask<Outcome<FileLock?>> FindLockAsync(OpenFile file, FileLock wanted) => locks.FindAsync(file, wanted);
 
-    /// <inheritdoc cref="LockManager.BeforeUnlockAsync"/>
     public ValueTask BeforeUnlockAsync(OpenFile file, ulong owner) => locks.BeforeUnlockAsync(file, owner);
 }

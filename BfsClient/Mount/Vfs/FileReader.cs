@@ -8,7 +8,6 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads file data that is not cached: in parallel pieces, and with readahead on slow networks.</summary>
 /// <param name="nowMicros">A monotonic clock.</param>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class FileReader(MountStackOptions options, RpcClient rpc, ClientCache cache, InodeReader inodeReader,
     BackgroundWork work, Func<long> nowMicros, Action<TimeSpan, Action> after)
 {

@@ -4,7 +4,6 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>What the file operations post for a front end, which drains the queues that concern its system.</summary>
-/// <param name="updates">See <see cref="Updates"/>.</param>
 internal sealed class FrontEndEvents(EventQueue<Unit> updates)
 {
     /// <inheritdoc cref="CacheUpdater.Updates"/>

@@ -12,7 +12,6 @@ namespace BfsClient.Mount.Vfs;
 /// </summary>
 /// <param name="self">The credentials of heartbeats.</param>
 /// <param name="nowMicros">A monotonic clock.</param>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases leases, LockRenewer locks,
     Credentials self, BackgroundWork work, Func<long> nowMicros, Action<TimeSpan, Action> after)
 {

@@ -17,10 +17,6 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
 
     private readonly InodeTable _inodes = cache.Inodes;
 
-    /// <summary>For a caller that has missed the cache.</summary>
-    public ValueTask<Outcome<FileAttributes>> FetchAttributesAsync(in Credentials cred, FileHandle file,
-        CallToken? call) => FetchAttributesAsync(cred, file, call, Delivery.Normal, isRetry: false);
-
     /// <summary>
     /// Stores a reply's attributes and returns the newest. They are fetched once more if they may predate a mutation of
     /// this mount.
@@ -102,10 +98,11 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
         return new Outcome<int>(result.Status, result.BodyBytes);
     }
 
+    /// <summary>For a caller that has missed the cache.</summary>
     /// <param name="isRetry">An earlier reply predated a mutation of this mount.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<FileAttributes>> FetchAttributesAsync(Credentials cred, FileHandle file,
-        CallToken? call, Delivery delivery, bool isRetry)
+    public async ValueTask<Outcome<FileAttributes>> FetchAttributesAsync(Credentials cred, FileHandle file,
+        CallToken? call, Delivery delivery = Delivery.Normal, bool isRetry = false)
     {
         // Mutations from now on may not be at the replicas when they execute the request.
         long flushed = _inodes.LastMutation;

@@ -11,7 +11,7 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
     private const int MaxPageBytes = FileLimits.MaxTransferBytes;
     private const int MinPageBytes = 4096;
 
-    /// <inheritdoc cref="IVfsOperations.ReadDirectoryAsync"/>
+    /// <inheritdoc cref="FileOperations.ReadDirectoryAsync"/>
     public ValueTask<Errno> ReadAsync(OpenFile directory, ulong cookie, int wantedBytes, CallToken? call)
     {
         if (cookie == FileLimits.EndCookie)
@@ -41,7 +41,7 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
         return FetchPageAsync(directory, cookie, bytes, call);
     }
 
-    /// <inheritdoc cref="IVfsOperations.TryPeekEntry"/>
+    /// <inheritdoc cref="FileOperations.TryPeekEntry"/>
     public bool TryPeekEntry(OpenFile directory, out DirectoryEntry entry)
     {
         if (directory.Page is not { } page || !page.TryPeek(out DirectoryPage.Entry next))

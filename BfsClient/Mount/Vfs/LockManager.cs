@@ -10,31 +10,13 @@ namespace BfsClient.Mount.Vfs;
 /// The locks of fcntl(2) and flock(2). It arbitrates between programs on this machine; <see cref="LockLeases"/> has the
 /// replicas arbitrate between machines.
 /// </summary>
-internal sealed class LockManager
+internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases leases, LockRenewer renewer,
+    WriteBuffer writes, FrontEndEvents frontEnd, LossLog log, BackgroundWork work, Action<TimeSpan, Action> after)
 {
     private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan s_maxBackoff = TimeSpan.FromMilliseconds(100);
 
-    private readonly OrderedRpc _rpc;
-    private readonly DataCache _data;
-    private readonly LockLeases _leases;
-    private readonly LockRenewer _renewer;
-    private readonly WriteBuffer _writes;
-    private readonly FrontEndEvents _frontEnd;
-    private readonly LossLog _log;
-    private readonly BackgroundWork _work;
-    private readonly Action<TimeSpan, Action> _after;
-
-    /// <param name="after">Runs an action after a delay.</param>
-    public LockManager(OrderedRpc rpc, DataCache data, LockLeases leases, LockRenewer renewer, WriteBuffer writes,
-        FrontEndEvents frontEnd, LossLog log, BackgroundWork work, Action<TimeSpan, Action> after)
-    {
-        (_rpc, _data, _leases, _renewer, _writes) = (rpc, data, leases, renewer, writes);
-        (_frontEnd, _log, _work, _after) = (frontEnd, log, work, after);
-        EventPump.Drain(leases.Losses, OnLocksLost);
-    }
-
-    /// <inheritdoc cref="IVfsOperations.SetLockAsync"/>
+    /// <inheritdoc cref="FileOperations.SetLockAsync"/>
     public async ValueTask<Errno> SetAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
     {
         if (call is { Interrupted: true })
@@ -44,7 +26,7 @@ internal sealed class LockManager
         OpenInode inode = file.Inode;
         // No other mount can have locked a file that was created under the current delegation.
         LockedFile locked = inode.Locked ?? inode.BeginLocking(
-            isDelegated: inode.CreatedInEpoch is { } epoch && _leases.DelegationEpoch(inode.Handle) == epoch,
+            isDelegated: inode.CreatedInEpoch is { } epoch && leases.DelegationEpoch(inode.Handle) == epoch,
             inode.Cached.Last.CtimeNanos);
         locked.User = file;
         // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
@@ -60,7 +42,7 @@ internal sealed class LockManager
             Errno status = await TryLockAsync(inode, wanted, call);
             if (status == Errno.ENOLCK)
             {
-                await _renewer.SendAsync(l => l.IsUnsent && l.SentCount > l.Locks.Held.Count);
+                await renewer.SendAsync(l => l.IsUnsent && l.SentCount > l.Locks.Held.Count);
                 status = await TryLockAsync(inode, wanted, call);
             }
             bool holds = locked.Locks.HasOwner(wanted.Owner, wanted.OfWhole);
@@ -84,11 +66,11 @@ internal sealed class LockManager
             {
                 return Errno.EINTR;
             }
-            await locked.WaitForReleaseAsync(backoff, _after);
+            await locked.WaitForReleaseAsync(backoff, after);
         }
     }
 
-    /// <inheritdoc cref="IVfsOperations.FindLockAsync"/>
+    /// <inheritdoc cref="FileOperations.FindLockAsync"/>
     public async ValueTask<Outcome<FileLock?>> FindAsync(OpenFile file, FileLock wanted)
     {
         await AwaitReleasesAsync(file);
@@ -97,14 +79,14 @@ internal sealed class LockManager
         {
             return (FileLock?)own;
         }
-        if (_leases.AreLocal(file.Inode))
+        if (leases.AreLocal(file.Inode))
         {
             return (FileLock?)null;
         }
-        OpBuffer buffer = _rpc.Rent();
+        OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetLocks, file.Opener, file.Handle);
         byte[] locks = new byte[BfsCore.Limits.MaxResultBytes];
-        InvokeResult result = await _rpc.ReadAsync(buffer.Written(writer), locks, call: null);
+        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), locks, call: null);
         FileLock? found = FirstConflict(wanted, new WireReader(locks.AsSpan(0, result.BodyBytes)));
         return result.Status is Errno.Ok or Errno.ENOSYS ? found : result.Status;
     }
@@ -121,9 +103,9 @@ internal sealed class LockManager
         {
             return default;
         }
-        if (!_leases.Holds(inode.Handle))
+        if (!leases.Holds(inode.Handle))
         {
-            return _frontEnd.PageWriteBacks.PostAsync(inode.Handle);
+            return frontEnd.PageWriteBacks.PostAsync(inode.Handle);
         }
         inode.DeferWriteBack();
         return default;
@@ -179,7 +161,7 @@ internal sealed class LockManager
     {
         if (file.Inode.Locked is { } locked && locked.MayBeReleasedBeside(file))
         {
-            await _frontEnd.CallBarriers.PostAsync(default);
+            await frontEnd.CallBarriers.PostAsync(default);
             await locked.Requests.EnterAsync();
             locked.Requests.Exit();
         }
@@ -190,7 +172,7 @@ internal sealed class LockManager
         if (inode.Locked!.IsLost)
         {
             // Dirty pages of a memory map must be written, and refused, while the file is still fenced.
-            await _frontEnd.Invalidations.PostAsync([inode.Handle]);
+            await frontEnd.Invalidations.PostAsync([inode.Handle]);
         }
         return await ReleaseAsync(inode, released);
     }
@@ -198,9 +180,9 @@ internal sealed class LockManager
     private async ValueTask<Errno> ReduceAsync(OpenInode inode, ProgramLocks next)
     {
         // The next holder must see what was written. Also under the delegation, whose return waits for no writes.
-        await _writes.FlushAsync(inode);
+        await writes.FlushAsync(inode);
         bool wasLost = inode.Locked!.IsLost;
-        Errno status = await _leases.ReleaseAsync(inode, next);
+        Errno status = await leases.ReleaseAsync(inode, next);
         if (wasLost && !inode.Locked.IsLost)
         {
             InvalidateFenced(inode);
@@ -239,16 +221,16 @@ internal sealed class LockManager
         LockedFile locked = inode.Locked!;
         ProgramLocks before = locked.Locks;
         bool weakens = before.IsWeakenedBy(wanted);
-        if (locked.DirtyPagesCtimeNanos != 0 && !_leases.AreLocal(inode))
+        if (locked.DirtyPagesCtimeNanos != 0 && !leases.AreLocal(inode))
         {
             // A new lock would make the dirty pages' token valid again, whoever has locked the file in between.
-            await _frontEnd.PageWriteBacks.PostAsync(inode.Handle);
+            await frontEnd.PageWriteBacks.PostAsync(inode.Handle);
         }
-        if (weakens || !_leases.AreLocal(inode))
+        if (weakens || !leases.AreLocal(inode))
         {
-            await _writes.FlushAsync(inode);
+            await writes.FlushAsync(inode);
         }
-        Errno status = await _leases.AcquireAsync(inode, before.With(wanted));
+        Errno status = await leases.AcquireAsync(inode, before.With(wanted));
         if (status != Errno.Ok)
         {
             return status;
@@ -256,7 +238,7 @@ internal sealed class LockManager
         if (call is { Interrupted: true } && !weakens)
         {
             // The program got EINTR. Undone before the next request, which may be this call restarted.
-            await _leases.ReleaseAsync(inode, before);
+            await leases.ReleaseAsync(inode, before);
             return Errno.EINTR;
         }
         call?.EndsWithSignal = false;
@@ -264,7 +246,7 @@ internal sealed class LockManager
         inode.Cached.Revalidate();
         if (locked.IsUnsent)
         {
-            _renewer.ScheduleSend();
+            renewer.ScheduleSend();
         }
         return Errno.Ok;
     }
@@ -275,23 +257,23 @@ internal sealed class LockManager
         inode.Locked!.Requests.Exit();
         if (inode.OpenCount == 0)
         {
-            _work.Start(_renewer.SendAsync(inode));
+            work.Start(renewer.SendAsync(inode));
         }
     }
 
-    private void OnLocksLost(OpenInode inode)
+    public void OnLocksLost(OpenInode inode)
     {
         inode.NoteLoss();
         InvalidateFenced(inode);
-        _log.NoteLocksLost(inode.Handle);
-        _frontEnd.LostLocks.Post(inode.Handle);
+        log.NoteLocksLost(inode.Handle);
+        frontEnd.LostLocks.Post(inode.Handle);
     }
 
     /// <summary>The caches may hold writes that were refused.</summary>
     private void InvalidateFenced(OpenInode inode)
     {
-        _data.Invalidate(inode.Cached);
+        data.Invalidate(inode.Cached);
         inode.Cached.Revalidate();
-        _work.Start(_frontEnd.Invalidations.PostAsync([inode.Handle]));
+        work.Start(frontEnd.Invalidations.PostAsync([inode.Handle]));
     }
 }

@@ -7,7 +7,6 @@ namespace BfsClient.Mount.Vfs;
 /// Keeps the replicas' view of this mount's locks current: renews them, and sends those that were granted locally under
 /// the delegation, at the latest before it is returned.
 /// </summary>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenInodeTable open, FrontEndEvents frontEnd,
     BackgroundWork work, Action<TimeSpan, Action> after)
 {
@@ -68,7 +67,6 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         }
     }
 
-    /// <summary>Sends the locks of the files that match.</summary>
     public async ValueTask SendAsync(Func<LockedFile, bool> which)
     {
         Queue<Task> inFlight = new();

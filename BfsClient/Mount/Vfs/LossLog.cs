@@ -4,7 +4,6 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>Logs lost mutations and locks.</summary>
-/// <param name="log">Takes a line.</param>
 internal sealed class LossLog(Action<string> log)
 {
     private const int MaxPaths = 1000;

@@ -1,4 +1,3 @@
-using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -9,21 +8,10 @@ namespace BfsClient.Mount.Vfs;
 /// Turns acknowledged mutations that were lost into EIO. Programs that have the file open get it from their next close
 /// and fsync; otherwise the next one that syncs the file or opens it for writing does.
 /// </summary>
-internal sealed class LossTracker
+internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontEndEvents frontEnd, LossLog log)
 {
-    private readonly InodeTable _cached;
-    private readonly OpenInodeTable _open;
-    private readonly FrontEndEvents _frontEnd;
-    private readonly LossLog _log;
-
     // The mutation counter after the last misprediction.
     private long _invalidatedAt = -1;
-
-    public LossTracker(InodeTable cached, Mutator mutator, OpenInodeTable open, FrontEndEvents frontEnd, LossLog log)
-    {
-        (_cached, _open, _frontEnd, _log) = (cached, open, frontEnd, log);
-        EventPump.Drain(mutator.Mispredictions, OnMisprediction);
-    }
 
     public UnreportedLosses Unreported { get; } = new();
 
@@ -35,23 +23,23 @@ internal sealed class LossTracker
         {
             NoteLoss(file);
         }
-        if (_invalidatedAt == _cached.LastMutation)
+        if (_invalidatedAt == cached.LastMutation)
         {
             // No mutation since the last misprediction.
             return;
         }
-        _cached.InvalidateAll();
-        _invalidatedAt = _cached.LastMutation;
-        foreach (OpenInode inode in _open.All)
+        cached.InvalidateAll();
+        _invalidatedAt = cached.LastMutation;
+        foreach (OpenInode inode in open.All)
         {
-            _frontEnd.StaleAttributes.Post(inode.Handle);
+            frontEnd.StaleAttributes.Post(inode.Handle);
         }
     }
 
     public void NoteLoss(FileHandle file)
     {
         Unreported.Add(file);
-        if (_open.Find(file) is { OpenCount: > 0 } inode)
+        if (open.Find(file) is { OpenCount: > 0 } inode)
         {
             Unreported.TakeForClose(file);
             inode.NoteLoss();
@@ -60,18 +48,18 @@ internal sealed class LossTracker
 
     public void NoteLossOfOpenFiles()
     {
-        foreach (OpenInode inode in _open.All)
+        foreach (OpenInode inode in open.All)
         {
             NoteLoss(inode.Handle);
         }
     }
 
-    private void OnMisprediction(LostMutation? lost)
+    public void OnMisprediction(LostMutation? lost)
     {
         NoteMisprediction(lost?.File);
         if (lost is { } mutation)
         {
-            _log.Note(mutation);
+            log.Note(mutation);
         }
     }
 }

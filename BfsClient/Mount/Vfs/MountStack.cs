@@ -63,8 +63,8 @@ internal sealed class MountStack
 
         FrontEndEvents events = new(Updater.Updates);
         LossLog log = _log = new(warn);
-        _open = new OpenInodeTable(cache.Inodes, mutator, _writes, events, self, _work);
-        Losses = new LossTracker(cache.Inodes, mutator, _open, events, log);
+        _open = new OpenInodeTable(cache.Inodes, mutator, events, self, _work);
+        Losses = new LossTracker(cache.Inodes, _open, events, log);
         LockRenewer = new LockRenewer(leases, _writes, _open, events, _work, after);
         LockManager locks = new(ordered, cache.Data, leases, LockRenewer, _writes, events, log, _work, after);
         Heartbeat heartbeat = new(ordered, _open, leases, LockRenewer, self, _work, nowMicros, after);
@@ -90,6 +90,10 @@ internal sealed class MountStack
             events);
         Snapshots = new SnapshotOperations(rpc, ordered, _writes);
 
+        EventPump.Drain(_writes.Completions, _open.OnWriteCompleted);
+        EventPump.Drain(mutator.UnpredictedOrphans, file => _open.NoteOrphan(file, self));
+        EventPump.Drain(mutator.Mispredictions, Losses.OnMisprediction);
+        EventPump.Drain(leases.Losses, locks.OnLocksLost);
         EventPump.Drain(eviction.Evictions, _ =>
         {
             _guard.NoteEviction();
@@ -110,7 +114,6 @@ internal sealed class MountStack
     /// <summary>What a front end uses.</summary>
     public FileOperations Files { get; }
 
-    /// <inheritdoc cref="MountSession.Root"/>
     public FileHandle Root => _session.Root;
 
     public SnapshotOperations Snapshots { get; }
@@ -130,13 +133,10 @@ internal sealed class MountStack
     /// <summary>Operations that no caller waits for, such as write-back and releases.</summary>
     public int BackgroundOperations => _work.Count;
 
-    /// <inheritdoc cref="WriteBuffer.DirtyBytes"/>
     public long DirtyBytes => _writes.DirtyBytes;
 
-    /// <inheritdoc cref="WriteBuffer.Failures"/>
     public long FailedWrites => _writes.Failures;
 
-    /// <inheritdoc cref="LossLog.LostMutations"/>
     public long LostMutations => _log.LostMutations;
 
     /// <summary>It has lost a change, and was not resumed since.</summary>
@@ -148,14 +148,12 @@ internal sealed class MountStack
     /// <summary>Operations wait for another mount to return the delegation.</summary>
     public bool IsRecalling => _recalls.IsRecalling;
 
-    /// <inheritdoc cref="WriteBuffer.IsThrottled"/>
     public bool IsThrottled => _writes.IsThrottled;
 
     /// <summary>The lock of another program on this mount that conflicts with a wanted one.</summary>
     public FileLock? FindLocalConflict(FileHandle file, FileLock wanted) =>
         _open.Find(file)?.Locked?.Locks.FindConflict(wanted);
 
-    /// <inheritdoc cref="MountSession.StartAsync"/>
     public ValueTask<Errno> StartAsync() => _session.StartAsync();
 
     /// <summary>Ends the read-only state that follows a lost change.</summary>
@@ -177,6 +175,5 @@ internal sealed class MountStack
         return status;
     }
 
-    /// <inheritdoc cref="Mutator.CloseAsync"/>
     public ValueTask CloseAsync() => Mutator.CloseAsync();
 }

@@ -24,7 +24,7 @@ internal sealed class OpenFiles(WriteBuffer writes, OpenInodeTable inodes, Unrep
         return open;
     }
 
-    /// <inheritdoc cref="IVfsOperations.Release"/>
+    /// <inheritdoc cref="FileOperations.Release"/>
     public void Release(OpenFile file)
     {
         file.DropBuffers();

@@ -7,23 +7,11 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>The inodes that are open, pinned, locked or dirty here. It releases an orphan with its last use.</summary>
-internal sealed class OpenInodeTable
+/// <param name="self">The credentials of operations without a caller.</param>
+internal sealed class OpenInodeTable(InodeTable cached, Mutator mutator, FrontEndEvents frontEnd, Credentials self,
+    BackgroundWork work)
 {
     private readonly Dictionary<ulong, OpenInode> _inodes = new(HandleComparer.Instance);
-    private readonly InodeTable _cached;
-    private readonly Mutator _mutator;
-    private readonly FrontEndEvents _frontEnd;
-    private readonly Credentials _self;
-    private readonly BackgroundWork _work;
-
-    /// <param name="self">The credentials of operations without a caller.</param>
-    public OpenInodeTable(InodeTable cached, Mutator mutator, WriteBuffer writes, FrontEndEvents frontEnd,
-        Credentials self, BackgroundWork work)
-    {
-        (_cached, _mutator, _frontEnd, _self, _work) = (cached, mutator, frontEnd, self, work);
-        EventPump.Drain(writes.Completions, OnWriteCompleted);
-        EventPump.Drain(mutator.UnpredictedOrphans, file => NoteOrphan(file, self));
-    }
 
     public int Count => _inodes.Count;
 
@@ -43,14 +31,14 @@ internal sealed class OpenInodeTable
     {
         if (!_inodes.TryGetValue(file.Packed, out OpenInode? inode))
         {
-            inode = new OpenInode(_cached.GetOrAdd(file));
+            inode = new OpenInode(cached.GetOrAdd(file));
             inode.Cached.Pin();
             _inodes.Add(file.Packed, inode);
         }
         return inode;
     }
 
-    public void RemoveIfUnused(OpenInode inode) => RemoveIfUnused(inode, _self);
+    public void RemoveIfUnused(OpenInode inode) => RemoveIfUnused(inode, self);
 
     /// <param name="cred">For the release of an orphan.</param>
     public void RemoveIfUnused(OpenInode inode, in Credentials cred)
@@ -83,16 +71,16 @@ internal sealed class OpenInodeTable
     {
         if (inode.SetId != before && inode.OpenCount > 0)
         {
-            _frontEnd.StaleAttributes.Post(inode.Handle);
+            frontEnd.StaleAttributes.Post(inode.Handle);
         }
     }
 
-    private void ReleaseOrphan(FileHandle file, in Credentials cred) => _work.Start(
-        IgnoreStatusAsync(_mutator.MutateAsync(new OpaqueMutation(FileOp.ReleaseOrphan, cred, file, []), call: null)));
+    private void ReleaseOrphan(FileHandle file, in Credentials cred) => work.Start(
+        IgnoreStatusAsync(mutator.MutateAsync(new OpaqueMutation(FileOp.ReleaseOrphan, cred, file, []), call: null)));
 
     private static async ValueTask IgnoreStatusAsync(ValueTask<Errno> pending) => await pending;
 
-    private void OnWriteCompleted(WriteCompletion write)
+    public void OnWriteCompleted(WriteCompletion write)
     {
         ReportSetIdChange(write.Inode, write.SetIdBefore);
         RemoveIfUnused(write.Inode);

@@ -12,7 +12,6 @@ internal sealed class PendingRemovals
 {
     private readonly List<(FilesInUse Spared, Latch End)> _inFlight = [];
 
-    /// <summary>How many have ended.</summary>
     public long Ended { get; private set; }
 
     public bool MayFree(FileHandle file)

@@ -10,7 +10,7 @@ internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles
 {
     private delegate bool EntryTest(in DirectoryEntry entry, FileHandle wanted);
 
-    /// <inheritdoc cref="IVfsOperations.SetQuotaAsync"/>
+    /// <inheritdoc cref="FileOperations.SetQuotaAsync"/>
     public ValueTask<Errno> SetAsync(in Credentials cred, FileHandle file, QuotaKind kind, uint uid, ulong maxBytes,
         ulong maxFiles, CallToken? call)
     {
@@ -23,7 +23,7 @@ internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles
         return mutator.MutateAsync(new OpaqueMutation(FileOp.SetQuota, cred, file, arguments), call);
     }
 
-    /// <inheritdoc cref="IVfsOperations.GetQuotasAsync"/>
+    /// <inheritdoc cref="FileOperations.GetQuotasAsync"/>
     public async ValueTask<Outcome<int>> ListAsync(Credentials cred, FileHandle file, ulong first,
         Memory<byte> destination, CallToken? call)
     {
@@ -82,7 +82,7 @@ internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles
                 found = test(entry, wanted)
                     ? new FoundName(directory, entry.Attributes.Handle, entry.Name.ToArray()) : null;
                 next = entry.NextCookie;
-                open.Value.Page!.Step();
+                open.Value.NextEntry();
             }
             if (error == Errno.Ok && next == cookie)
             {

@@ -14,7 +14,7 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
     /// <summary>Up to this size reading and writing is faster: the data may be cached, and no call waits.</summary>
     private const ulong SmallCopyBytes = 256 * 1024;
 
-    /// <inheritdoc cref="IVfsOperations.CopyAsync"/>
+    /// <inheritdoc cref="FileOperations.CopyAsync"/>
     public async ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target,
         ulong targetOffset, ulong length, CallToken? call)
     {
@@ -51,7 +51,7 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
         return copied;
     }
 
-    /// <inheritdoc cref="IVfsOperations.AllocateAsync"/>
+    /// <inheritdoc cref="FileOperations.AllocateAsync"/>
     public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
         CallToken? call)
     {

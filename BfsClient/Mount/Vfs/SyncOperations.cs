@@ -16,11 +16,11 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
     // The mutation counter before the last successful sync.
     private long _syncedThrough;
 
-    /// <inheritdoc cref="IVfsOperations.FlushAsync"/>
+    /// <inheritdoc cref="FileOperations.FlushAsync"/>
     public ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner) =>
         file.Inode.Locked is not null ? FlushThenUnlockAsync(file, lockOwner) : FlushDataAsync(file);
 
-    /// <inheritdoc cref="IVfsOperations.FsyncAsync"/>
+    /// <inheritdoc cref="FileOperations.FsyncAsync"/>
     public async ValueTask<Errno> FsyncAsync(OpenFile file)
     {
         Errno status = await SyncThenTakeErrorAsync(file);
@@ -30,7 +30,7 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
         return hasLost || file.HasLostLocks ? Errno.EIO : status;
     }
 
-    /// <inheritdoc cref="IVfsOperations.SyncFsAsync"/>
+    /// <inheritdoc cref="FileOperations.SyncFsAsync"/>
     public async ValueTask<Errno> SyncFsAsync()
     {
         Errno status = await WriteBackAsync();

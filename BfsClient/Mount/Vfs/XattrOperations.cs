@@ -8,7 +8,7 @@ namespace BfsClient.Mount.Vfs;
 internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuffer writes, OpenInodeTable open,
     AttributeOperations attributes)
 {
-    /// <inheritdoc cref="IVfsOperations.GetXattrAsync"/>
+    /// <inheritdoc cref="FileOperations.GetXattrAsync"/>
     public ValueTask<Outcome<int>> GetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
         Memory<byte> value, CallToken? call)
     {
@@ -24,7 +24,7 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         return ReadIfFlaggedAsync(cred, buffer.Written(writer), value, flag, Errno.ENODATA, call);
     }
 
-    /// <inheritdoc cref="IVfsOperations.ListXattrAsync"/>
+    /// <inheritdoc cref="FileOperations.ListXattrAsync"/>
     public ValueTask<Outcome<int>> ListAsync(in Credentials cred, FileHandle file, Memory<byte> names, CallToken? call)
     {
         OpBuffer buffer = rpc.Rent();
@@ -43,7 +43,7 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         return FlushThenSetAsync(new OpaqueMutation(FileOp.SetExtended, cred, file, arguments), call);
     }
 
-    /// <inheritdoc cref="IVfsOperations.ProtectAsync"/>
+    /// <inheritdoc cref="FileOperations.ProtectAsync"/>
     public async ValueTask<Outcome<FileAttributes>> ProtectAsync(Credentials cred, FileHandle file,
         AttributeFlags protection, CallToken? call)
     {

@@ -10,7 +10,7 @@ internal static class DirectoryListing
     public delegate void Visitor(string name, in FileAttributes attributes, bool settled);
 
     /// <summary>Visits all entries but "." and "..".</summary>
-    public static async ValueTask<Errno> ReadAsync(IVfsOperations files, Caller caller, FileHandle directory,
+    public static async ValueTask<Errno> ReadAsync(FileOperations files, Caller caller, FileHandle directory,
         Visitor visit)
     {
         Outcome<OpenFile> opened = await files.OpenDirectoryAsync(caller, directory);
@@ -30,7 +30,7 @@ internal static class DirectoryListing
         return error;
     }
 
-    private static bool VisitAll(IVfsOperations files, OpenFile open, Visitor visit, ref ulong cookie)
+    private static bool VisitAll(FileOperations files, OpenFile open, Visitor visit, ref ulong cookie)
     {
         ulong before = cookie;
         while (files.TryPeekEntry(open, out DirectoryEntry entry))
@@ -40,7 +40,7 @@ internal static class DirectoryListing
                 visit(WindowsName.FromBytes(entry.Name), entry.Attributes, entry.HasValidAttributes);
             }
             cookie = entry.NextCookie;
-            files.NextEntry(open);
+            open.NextEntry();
         }
         return cookie != before && cookie != FileLimits.EndCookie;
     }

@@ -8,7 +8,7 @@ namespace BfsClient.Mount.Windows;
 /// listing is cached until another client changes the directory. This mount's own changes update the cache, so that
 /// creating many files does not list the directory each time.
 /// </summary>
-internal sealed class FoldedNames(IVfsOperations files, Caller caller, Func<long> nowMicros)
+internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long> nowMicros)
 {
     private const int MaxDirectories = 64;
 

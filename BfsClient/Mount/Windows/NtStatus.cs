@@ -6,12 +6,9 @@ namespace BfsClient.Mount.Windows;
 internal enum NtStatus : uint
 {
     Success = 0,
-    Unsuccessful = 0xC0000001,
-    NotImplemented = 0xC0000002,
     InvalidHandle = 0xC0000008,
     InvalidParameter = 0xC000000D,
     NoSuchDevice = 0xC000000E,
-    NoSuchFile = 0xC000000F,
     InvalidDeviceRequest = 0xC0000010,
     AccessDenied = 0xC0000022,
     ObjectNameInvalid = 0xC0000033,

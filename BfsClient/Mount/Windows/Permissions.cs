@@ -8,7 +8,7 @@ namespace BfsClient.Mount.Windows;
 /// What the replicas will allow. They check each operation, but Windows needs the answer earlier: writes are sent in
 /// the background, and a file is deleted when it is closed, which cannot fail.
 /// </summary>
-internal sealed class Permissions(IVfsOperations files, Caller caller)
+internal sealed class Permissions(FileOperations files, Caller caller)
 {
     /// <summary>Immutable or append-only: neither it nor, in a directory, any name can be deleted.</summary>
     public static bool IsProtected(in FileAttributes file) => (file.Flags & AttributeFlags.Protection) != 0;

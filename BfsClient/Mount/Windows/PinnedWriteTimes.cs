@@ -8,7 +8,7 @@ namespace BfsClient.Mount.Windows;
 /// ([MS-FSA] section 2.1.5.15.2). The replicas date every write, so the time is remembered here, shown in place of
 /// theirs, and restored when the handle is flushed or closed.
 /// </summary>
-internal sealed class PinnedWriteTimes(IVfsOperations files, Caller caller)
+internal sealed class PinnedWriteTimes(FileOperations files, Caller caller)
 {
     private readonly Dictionary<FileHandle, Kept> _kept = [];
 

@@ -2,7 +2,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Windows;
 
-/// <summary>An entry that a search found.</summary>
 internal readonly record struct FoundFile(string Name, FileDetails Details);
 
 // Searching, renaming, deleting.

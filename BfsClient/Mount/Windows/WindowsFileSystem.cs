@@ -22,7 +22,7 @@ internal readonly record struct Opening(NtStatus Status, OpenedFile? File = null
 /// </summary>
 internal sealed partial class WindowsFileSystem
 {
-    private readonly IVfsOperations _files;
+    private readonly FileOperations _files;
     private readonly Caller _caller;
     private readonly FileHandle _root;
     private readonly InodeNumbers _inodeNumbers;
@@ -35,7 +35,7 @@ internal sealed partial class WindowsFileSystem
     /// <param name="caller">The credentials of all users of this machine.</param>
     /// <param name="nowMicros">A monotonic clock, microseconds.</param>
     /// <param name="root">The directory to mount; null: the drive's root.</param>
-    public WindowsFileSystem(IVfsOperations files, Caller caller, Func<long> nowMicros, FileHandle? root = null)
+    public WindowsFileSystem(FileOperations files, Caller caller, Func<long> nowMicros, FileHandle? root = null)
     {
         (_files, _caller, _root) = (files, caller, root ?? FileHandle.Root);
         _inodeNumbers = new InodeNumbers(_root);

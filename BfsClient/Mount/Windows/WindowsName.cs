@@ -65,7 +65,6 @@ internal static class WindowsName
         return bytes.WrittenSpan is [(byte)'.'] or [(byte)'.', (byte)'.'] ? null : bytes.WrittenSpan.ToArray();
     }
 
-    /// <summary>The case-folded name.</summary>
     public static string Fold(string name) => name.ToUpperInvariant();
 
     /// <summary>Whether the name has another spelling in a different case.</summary>

@@ -18,7 +18,6 @@ internal sealed class Delegation
     /// <summary>It is requested after this many mutations.</summary>
     private const int MinMutations = 4;
 
-    /// <summary>How many reserved inodes to hold.</summary>
     private const int WantedReserved = 2 * FileLimits.MaxReserved;
 
     /// <summary>With fewer free blocks nothing is predicted.</summary>
@@ -40,7 +39,6 @@ internal sealed class Delegation
     /// <summary>Idle this long, a holder answers a recall with all: readers need not recall each file.</summary>
     private const long QuietMicros = 500_000;
 
-    /// <summary>The backoff after a refusal.</summary>
     private const long RefusedMicros = 2_000_000;
 
     /// <summary>
@@ -79,7 +77,6 @@ internal sealed class Delegation
     /// <param name="lease">Breaks when the delegation is recalled.</param>
     /// <param name="queue">The mutations that were acknowledged under the delegation.</param>
     /// <param name="nowMicros">A monotonic clock.</param>
-    /// <param name="after">Runs an action after a delay.</param>
     public Delegation(IRpcInvoker invoker, ICacheLease lease, Credentials self, MutationQueue queue, InodeTable inodes,
         Func<long> nowMicros, Action<TimeSpan, Action> after)
     {
@@ -195,7 +192,6 @@ internal sealed class Delegation
         _work.Start(RequestAsync(listed));
     }
 
-    /// <summary>Takes an inode that is reserved for this mount.</summary>
     public bool TryTakeInode(out FileHandle inode) => _inodes.TryDequeue(out inode);
 
     /// <summary>Whether no other mount can see or change a file now.</summary>

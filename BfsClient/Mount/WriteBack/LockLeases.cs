@@ -31,7 +31,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     /// <summary>No other mount can see, change or lock this file now.</summary>
     public bool Holds(FileHandle file) => standIn?.Invoke() ?? delegation?.Holds(file) ?? false;
 
-    /// <inheritdoc cref="DelegationExtent.Covers"/>
     public bool Covers(FileHandle file) => delegation?.Extent.Covers(file) ?? true;
 
     /// <summary>While it stays the same no other mount has used the file; null if that is not held.</summary>

@@ -6,7 +6,7 @@ namespace BfsClient.Mount.WriteBack;
 /// <summary>The locks on a file that is open here, and the calls that wait for them.</summary>
 internal sealed class LockedFile
 {
-    private readonly List<Waiter> _waiters = [];
+    private readonly List<Latch> _waiters = [];
 
     /// <summary>Open files whose locks end with them, and of which a descriptor was closed, perhaps the last.</summary>
     private readonly HashSet<OpenFile> _closed = [];
@@ -56,7 +56,6 @@ internal sealed class LockedFile
     /// </summary>
     public bool IsLost { get; set; }
 
-    /// <summary>How often the locks were lost.</summary>
     public int Losses { get; set; }
 
     /// <summary>What must hold at the replicas for the locks to be valid.</summary>
@@ -122,30 +121,25 @@ internal sealed class LockedFile
     /// <summary>Waits for a local unlock, or for a timeout: other clients' unlocks are not announced.</summary>
     public ValueTask WaitForReleaseAsync(TimeSpan atMost, Action<TimeSpan, Action> after)
     {
-        var waiter = new Waiter(Signal.Rent());
+        Latch waiter = new();
         _waiters.Add(waiter);
         after(atMost, () => End(waiter));
-        return waiter.Signal.Task;
+        return waiter.WaitAsync();
     }
 
     public void WakeWaiters()
     {
-        foreach (Waiter waiter in _waiters.ToArray())
+        foreach (Latch waiter in _waiters.ToArray())
         {
             End(waiter);
         }
     }
 
-    private void End(Waiter waiter)
+    private void End(Latch waiter)
     {
         if (_waiters.Remove(waiter))
         {
-            waiter.Signal.Set();
+            waiter.Set();
         }
-    }
-
-    private sealed class Waiter(Signal signal)
-    {
-        public Signal Signal => signal;
     }
 }

@@ -11,7 +11,6 @@ namespace BfsClient.Mount.WriteBack;
 /// are in flight at a time; what is added meanwhile coalesces into the next.
 /// </summary>
 /// <param name="self">The credentials of the batches; each mutation has its own.</param>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<TimeSpan, Action> after)
 {
     /// <summary>How long a mutation is delayed so that others can join its batch, unless it is flushed.</summary>

@@ -75,6 +75,9 @@ public sealed class OpenFile
     /// <summary>Null until the first read that uses readahead.</summary>
     internal ReadaheadWindow? Readahead { get; private set; }
 
+    /// <summary>Steps over the directory entry that was peeked.</summary>
+    internal void NextEntry() => Page!.Step();
+
     internal ReadaheadWindow StartReadahead(long ttlMicros) => Readahead ??= new ReadaheadWindow(ttlMicros);
 
     /// <summary>Frees its directory page and its readahead, which also ends that.</summary>

@@ -73,8 +73,13 @@ internal sealed class OpenInode(CachedInode cached)
     public void NoteJustOpened(OpenFile directory) => JustOpened = directory;
 
     /// <param name="directory">Only if it is this one; null: whichever it is.</param>
-    public void ClearJustOpened(OpenFile? directory = null) =>
-        JustOpened = directory is null || directory == JustOpened ? null : JustOpened;
+    public void ClearJustOpened(OpenFile? directory = null)
+    {
+        if (directory is null || directory == JustOpened)
+        {
+            JustOpened = null;
+        }
+    }
 
     /// <summary>Sets up <see cref="Locked"/> for the first lock.</summary>
     public LockedFile BeginLocking(bool isDelegated, long ctimeNanos) =>

@@ -18,7 +18,6 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
     /// <summary>The replicas have all mutations of what a lookup or a listing in this directory may return.</summary>
     public bool IsFlushedIn(FileHandle directory) => queue.IsEmpty || directory.IsOfSnapshot();
 
-    /// <inheritdoc cref="MutationQueue.FlushAsync"/>
     public ValueTask FlushAsync() => queue.FlushAsync();
 
     /// <summary>A buffer for one of the requests below, each of which returns it to the pool.</summary>

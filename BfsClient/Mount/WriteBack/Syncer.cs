@@ -12,7 +12,6 @@ namespace BfsClient.Mount.WriteBack;
 /// <param name="extent">Null if the mount never requests a delegation.</param>
 /// <param name="self">The credentials of background syncs.</param>
 /// <param name="unsynced">Null if nothing would report a rollback.</param>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class Syncer(RpcClient rpc, MutationQueue queue, DelegationExtent? extent, Credentials self,
     UnsyncedLog? unsynced, Action<TimeSpan, Action> after)
 {

@@ -23,7 +23,6 @@ internal sealed class UnsyncedLog
 
     public bool IsEmpty => _entries.Count == 0;
 
-    /// <summary>Whether an entry is still in the log.</summary>
     public bool Contains(long number) => number > Last - _entries.Count;
 
     public void Add(UnsyncedKind kind, FileHandle file)

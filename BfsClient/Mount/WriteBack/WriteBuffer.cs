@@ -18,7 +18,6 @@ internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefor
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
 /// <param name="work">Counts the operations in flight.</param>
 /// <param name="carriesBulk">Asked before each operation, so queued data never depends on an earlier answer.</param>
-/// <param name="after">Runs an action after a delay.</param>
 internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, BackgroundWork work,
     Func<bool> carriesBulk, Action<TimeSpan, Action> after)
 {
@@ -55,7 +54,6 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     /// <summary>Bytes that were acknowledged to writers and have no result yet.</summary>
     public long DirtyBytes { get; private set; }
 
-    /// <summary>How many write operations have failed.</summary>
     public long Failures { get; private set; }
 
     /// <summary>Writers wait for dirty data to drain.</summary>
@@ -109,7 +107,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     {
         if (inode.Writes.IsDelayed && _delayed.Add(inode) && _delayed.Count == 1)
         {
-            after(s_coalesceTime, FlushDelayed);
+            after(s_coalesceTime, () => FlushDelayed(_delayed));
         }
     }
 
@@ -117,7 +115,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     {
         if (_delayedLong.Add(inode) && _delayedLong.Count == 1)
         {
-            after(s_longCoalesceTime, FlushDelayedLong);
+            after(s_longCoalesceTime, () => FlushDelayed(_delayedLong));
         }
     }
 
@@ -161,7 +159,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
             return default;
         }
         // Delayed data would not drain by itself.
-        FlushDelayedLong();
+        FlushDelayed(_delayedLong);
         var signal = Signal.Rent();
         _throttled.Enqueue(signal);
         return signal.Task;
@@ -225,17 +223,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         return error;
     }
 
-    private void FlushDelayed()
+    private void FlushDelayed(HashSet<OpenInode> delayed)
     {
-        OpenInode[] inodes = [.. _delayed];
-        _delayed.Clear();
-        Array.ForEach(inodes, StartFlush);
-    }
-
-    private void FlushDelayedLong()
-    {
-        OpenInode[] inodes = [.. _delayedLong];
-        _delayedLong.Clear();
+        OpenInode[] inodes = [.. delayed];
+        delayed.Clear();
         Array.ForEach(inodes, StartFlush);
     }
 

@@ -37,7 +37,6 @@ internal sealed class WritePiece
     /// </summary>
     public bool IsFull => (Appends ? (ulong)DataBytes : End) % FileLimits.MaxTransferBytes == 0;
 
-    /// <summary>Whether it ends at a page boundary.</summary>
     public bool EndsWithPage => End % PageBytes == 0;
 
     public bool Appends => (Flags & WriteQueue.AppendFlag) != 0;

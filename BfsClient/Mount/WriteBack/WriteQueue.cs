@@ -58,7 +58,6 @@ internal sealed class WriteQueue
     /// <summary>The file was synced, so a sync is likely to follow its next write too, and can carry it.</summary>
     public bool ExpectsSync { get; set; }
 
-    /// <summary>How many writes failed so far.</summary>
     public int ErrorCount { get; private set; }
 
     public Errno LastError { get; private set; }
@@ -223,7 +222,6 @@ internal sealed class WriteQueue
         return true;
     }
 
-    /// <summary>Whether the unsent pieces fill an operation.</summary>
     private bool FillsOperation()
     {
         int bytes = 0;

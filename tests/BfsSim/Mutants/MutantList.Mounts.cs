@@ -57,8 +57,8 @@ public static partial class MutantList
             $"{FuseFiles}SignalWatch.cs", "AbandonSignalled(isOverdue: false);",
             "AbandonSignalled(isOverdue: true);")
         {
-            Also = ($"{VfsFiles}LockManager.cs", "await _leases.ReleaseAsync(inode, before);",
-                "_work.Start(new ValueTask(ReleaseAsync(inode, wanted with { Kind = LockKind.None }).AsTask()));"),
+            Also = ($"{VfsFiles}LockManager.cs", "await leases.ReleaseAsync(inode, before);",
+                "work.Start(new ValueTask(ReleaseAsync(inode, wanted with { Kind = LockKind.None }).AsTask()));"),
         },
         new("signal-ends-unlock", "a signal does not end an unlock", "using.md, Errors",
             $"{FuseFiles}SignalWatch.cs", "AbandonSignalled(isOverdue: false);",
@@ -80,7 +80,7 @@ public static partial class MutantList
             LockGuarantee, $"{ServiceFiles}Storage/Inode.cs",
             "(LockedBy == 0 || LockedBy == client + 1)", "client >= 0"),
         new("unlock-keeps-queued-writes", "an unlock waits for the file's writes", LockGuarantee,
-            $"{VfsFiles}LockManager.cs", "await _writes.FlushAsync(inode); bool wasLost", "bool wasLost"),
+            $"{VfsFiles}LockManager.cs", "await writes.FlushAsync(inode); bool wasLost", "bool wasLost"),
         new("old-lock-stays-local", "a lock that was granted under the delegation reaches the replicas in a second",
             LockGuarantee, $"{VfsFiles}LockRenewer.cs", "after(s_maxUnsentTime, SendUnsent);",
             "after(s_maxUnsentTime * 1000, SendUnsent);"),

@@ -85,7 +85,7 @@ public sealed partial class CommandLineTests : IDisposable
         static string Terms(string line)
         {
             (var options, var command) = (new ClientTermsOptions(), new Command("add"));
-            options.AddTo(command);
+            command.Add(options);
             BfsCore.MemberChange draft = options.In(command.Parse(line))(default);
             return $"{string.Join(',', draft.AllowedUids)}:{string.Join(',', draft.AllowedGids)}";
         }
@@ -120,8 +120,7 @@ public sealed partial class CommandLineTests : IDisposable
     public void A_cluster_s_directory_is_the_same_with_a_slash_at_its_end()
     {
         ParseResult parsed = CommandTree.Parse(_root, ["status", "--cluster", "/srv/bfs//"]);
-        var option = (Option<string>)parsed.CommandResult.Command.Options.Single(o => o.Name == "--cluster");
-        Assert.Equal("/srv/bfs", Cli.Directory(parsed, option).Path);
+        Assert.Equal("/srv/bfs", Cli.Directory(parsed).Path);
     }
 
     [Theory]

@@ -26,10 +26,10 @@ public sealed class DoctorTests : IDisposable
     public void A_key_that_others_can_read_needs_attention()
     {
         ClusterConfig config = ClusterFounder.Create(_directory, new ClusterPlan());
-        Assert.Equal(Condition.Well, Assert.Single(DirectoryChecks.Rights(_directory)).Condition);
+        Assert.Equal(Condition.Well, DirectoryChecks.Rights(_directory).Condition);
         string key = _directory.ClientKey(config.Clients[0].Id);
         File.SetUnixFileMode(key, UnixFileMode.UserRead | UnixFileMode.OtherRead);
-        Finding finding = Assert.Single(DirectoryChecks.Rights(_directory));
+        Finding finding = DirectoryChecks.Rights(_directory);
         Assert.Equal(Condition.Attention, finding.Condition);
         Assert.Contains(key, finding.Found, StringComparison.Ordinal);
         Assert.Contains("chmod 600", finding.ToDo, StringComparison.Ordinal);
@@ -48,7 +48,7 @@ public sealed class DoctorTests : IDisposable
             Programs.Output("chown", "--no-dereference", "4242", link, linkToRoot);
         }
         Assert.Equal("root", Programs.OwnerOf(linkToRoot));
-        Finding finding = Assert.Single(DirectoryChecks.Rights(new ClusterDirectory(link)));
+        Finding finding = DirectoryChecks.Rights(new ClusterDirectory(link));
         Assert.Equal((Condition.Well, $"{link} belongs to {Programs.OwnerOf(_directory.Path)}"),
             (finding.Condition, finding.Found));
     }

@@ -305,7 +305,7 @@ public class FileOperationsTests
         while (fixture.Files.TryPeekEntry(root, out DirectoryEntry entry))
         {
             settled[System.Text.Encoding.UTF8.GetString(entry.Name)] = entry.HasValidAttributes;
-            fixture.Files.NextEntry(root);
+            root.NextEntry();
         }
         Assert.Equal([".", "..", "a", "b"], settled.Keys.Order(StringComparer.Ordinal));
         Assert.True(settled["b"]);
@@ -342,7 +342,7 @@ public class FileOperationsTests
         while (fixture.Files.TryPeekEntry(root, out DirectoryEntry entry))
         {
             Assert.True(!entry.Name.SequenceEqual("a"u8) || !entry.HasValidAttributes);
-            fixture.Files.NextEntry(root);
+            root.NextEntry();
         }
     }
 
@@ -365,7 +365,7 @@ public class FileOperationsTests
             for (; taken < 20 && fixture.Files.TryPeekEntry(root, out DirectoryEntry entry); taken++)
             {
                 listed.Add((entry.NextCookie, System.Text.Encoding.UTF8.GetString(entry.Name)));
-                fixture.Files.NextEntry(root);
+                root.NextEntry();
             }
             if (taken == 0)
             {
@@ -393,7 +393,7 @@ public class FileOperationsTests
         DirectoryPage.Entry[] entries = [.. root.Page!.Entries];
         for (int i = 0; i < 4; i++)
         {
-            fixture.Files.NextEntry(root);
+            root.NextEntry();
         }
         FileHandle last = entries[^1].Attributes.Handle;
         AttributeChange change = new(SetAttrMask.Mode, 0x1C0, 0, 0, 0, 0, 0);
@@ -404,7 +404,7 @@ public class FileOperationsTests
         for (; fixture.Files.TryPeekEntry(root, out DirectoryEntry entry); count++)
         {
             mode = entry.Attributes.Mode;
-            fixture.Files.NextEntry(root);
+            root.NextEntry();
         }
         Assert.Equal((8, 0x81C0u), (count, mode));
     }

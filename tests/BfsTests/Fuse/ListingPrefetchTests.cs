@@ -85,7 +85,7 @@ public sealed class ListingPrefetchTests : IDisposable
     {
         OpenFile root = Open();
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.ReadDirectoryAsync(root, 0, 4096, null)));
-        _fixture.Files.NextEntry(root);
+        root.NextEntry();
         Asks(() => Attributes());
         Asks(() => Assert.Equal(".. a", Names(root, cookie: 1)));
     }
@@ -170,7 +170,7 @@ public sealed class ListingPrefetchTests : IDisposable
         {
             names.Add(Encoding.UTF8.GetString(entry.Name));
             Assert.Equal(names[^1] != unsettled, entry.HasValidAttributes);
-            _fixture.Files.NextEntry(directory);
+            directory.NextEntry();
         }
         return string.Join(' ', names.Order(StringComparer.Ordinal));
     }
