@@ -29,7 +29,7 @@ internal sealed class CreateCommand
 
     private readonly Option<int> _port = new("--port")
     {
-        Description = "First UDP port; replica N uses port BASE+N",
+        Description = "First port, for UDP and TCP; replica N uses port BASE+N",
         HelpName = "BASE",
         DefaultValueFactory = _ => 7000,
     };

@@ -35,7 +35,7 @@ internal sealed class InitCommand
 
     private readonly Option<int?> _port = new("--port")
     {
-        Description = "First UDP port; replica N uses port BASE+N (default: free ports from 7000 on)",
+        Description = "First port, for UDP and TCP; replica N uses port BASE+N (default: free ports from 7000 on)",
         HelpName = "BASE",
     };
 

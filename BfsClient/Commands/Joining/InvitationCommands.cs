@@ -51,7 +51,7 @@ internal static class InvitationCommands
             HelpName = "NAME",
             Required = true,
         };
-        Option<int?> port = new("--port") { Description = "Its UDP port there (default: as before)", HelpName = "N" };
+        Option<int?> port = new("--port") { Description = "Its port there (default: as before)", HelpName = "N" };
         (var expires, var guard, var keep) = (new ExpiresOption(), new GuardOptions(), Cli.KeepAdministratorOption());
         Command command = new Command("invite", "Print an invitation with which another machine can take a replica's "
             + "place, by \"bfs join\". The present replica stays a member until then.")

@@ -18,7 +18,7 @@ internal static class MoveCommand
             Description = "Its new name or address (default: as before)",
             HelpName = "NAME",
         };
-        Option<int?> port = new("--port") { Description = "Its new UDP port (default: as before)", HelpName = "N" };
+        Option<int?> port = new("--port") { Description = "Its new port (default: as before)", HelpName = "N" };
         GuardOptions guard = new();
         Command command = new Command("move", "Give a replica another address while the drive is in use. It keeps its "
             + "key and state, and restarts by itself if the address is on its machine.")

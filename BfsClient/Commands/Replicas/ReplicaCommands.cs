@@ -77,7 +77,7 @@ internal static class ReplicaCommands
             HelpName = "NAME",
             Required = true
         };
-        Option<int?> port = new("--port") { Description = "Its UDP port there (default: as before)", HelpName = "N" };
+        Option<int?> port = new("--port") { Description = "Its port there (default: as before)", HelpName = "N" };
         Option<bool> keep = Cli.KeepAdministratorOption();
         PublicKeyOption publicKey = new();
         GuardOptions guard = new();
