@@ -24,7 +24,7 @@ public static partial class MutantList
         {
             Survives = "as lease-restart",
         },
-        new("lease-anew", "a lease that is requested again releases no reply", "leases.md, Leases",
+        new("lease-again", "a lease that is requested again releases no reply", "leases.md, Leases",
             Engine("StateMachine/LeaseTable"), "holder.Incarnation = NewIncarnation();",
             "holder.Begin(NewIncarnation(), _nowMicros);")
         {
