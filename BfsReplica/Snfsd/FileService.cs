@@ -2,7 +2,6 @@ using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting.Sessions;
 using BfsCore.State;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsReplica.Snfsd;
 

@@ -36,8 +36,8 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
             FileOp.Link => creates.Link(ref reader, caller, ref body),
             FileOp.CreateUnnamed when volume.Has(Feature.UnnamedFiles) =>
                 creates.CreateUnnamed(ref reader, caller, ref body),
-            FileOp.Unlink => removes.Unlink(ref reader, caller, ref body),
-            FileOp.Rmdir => removes.Rmdir(ref reader, caller, ref body),
+            FileOp.Unlink => removes.Remove(ref reader, caller, wantDirectory: false, ref body),
+            FileOp.Rmdir => removes.Remove(ref reader, caller, wantDirectory: true, ref body),
             FileOp.Rename => renames.Rename(ref reader, caller, ref body),
             FileOp.SetExtended when caller.Has(Rule.Xattrs) => xattrs.Set(ref reader, caller, ref body),
             FileOp.SetLocks when caller.Has(Rule.Locks) => locks.Set(ref reader, caller, ref body),

@@ -102,7 +102,7 @@ internal readonly ref struct Acl(ReadOnlySpan<byte> value)
         foreach (uint user in client.AllowedUids)
         {
             if (client.MayActAs(user)
-                && (FindUser(user) is >= 0 and var at ? (PermissionsAt(_value, at) & mask & 1) != 0 : byGroup))
+                && (Find(User, user) is >= 0 and var at ? (PermissionsAt(_value, at) & mask & 1) != 0 : byGroup))
             {
                 return true;
             }
@@ -131,18 +131,6 @@ internal readonly ref struct Acl(ReadOnlySpan<byte> value)
         return string.Join(',', entries);
     }
 
-    private int FindUser(uint user)
-    {
-        for (int at = HeadBytes; at < _value.Length; at += EntryBytes)
-        {
-            if (TagAt(_value, at) == User && IdAt(at) == user)
-            {
-                return at;
-            }
-        }
-        return -1;
-    }
-
     private uint IdAt(int at) => BinaryPrimitives.ReadUInt32LittleEndian(_value[(at + 4)..]);
 
     /// <summary>Applies a mode to the owner, mask and other entries.</summary>
@@ -160,11 +148,11 @@ internal readonly ref struct Acl(ReadOnlySpan<byte> value)
         }
     }
 
-    private int Find(int tag)
+    private int Find(int tag, uint? id = null)
     {
         for (int at = HeadBytes; at < _value.Length; at += EntryBytes)
         {
-            if (TagAt(_value, at) == tag)
+            if (TagAt(_value, at) == tag && (id is null || IdAt(at) == id))
             {
                 return at;
             }

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.FileProtocol;
 
@@ -107,21 +108,7 @@ internal ref struct Caller
 
     public readonly bool InGroup(uint gid) => Lists(gid) && MayUseGroup(gid);
 
-    private readonly bool Lists(uint gid)
-    {
-        if (gid == Gid)
-        {
-            return true;
-        }
-        for (int i = 0; i + 4 <= Groups.Length; i += 4)
-        {
-            if (System.Buffers.Binary.BinaryPrimitives.ReadUInt32LittleEndian(Groups[i..]) == gid)
-            {
-                return true;
-            }
-        }
-        return false;
-    }
+    private readonly bool Lists(uint gid) => gid == Gid || MemoryMarshal.Cast<byte, uint>(Groups).Contains(gid);
 
     /// <summary>Whether the mode or the ACL grants every wanted <see cref="Permission"/>.</summary>
     public readonly bool May(in Inode inode, uint wanted) =>
@@ -205,7 +192,7 @@ internal ref struct Caller
     /// <summary>Reads the header of an operation.</summary>
     /// <returns>EACCES for a user that the client may not act as.</returns>
     public static Errno Read(scoped ref WireReader reader, ClusterConfig config, Volume volume,
-        scoped in BfsCore.ExecutionContext context, out FileOp op, out Caller caller)
+        scoped in ExecutionContext context, out FileOp op, out Caller caller)
     {
         op = (FileOp)reader.U16();
         int groupCount = reader.U16();
@@ -228,11 +215,11 @@ internal ref struct Caller
     }
 
     /// <summary>Root, on a client of its own.</summary>
-    public static Caller ForReplicas(Volume volume, scoped in BfsCore.ExecutionContext context) =>
+    public static Caller ForReplicas(Volume volume, scoped in ExecutionContext context) =>
         For(ReplicasClient, volume, context) with { _client = s_replicas };
 
     /// <summary>A caller without credentials, for work that the replicas do on a client's behalf.</summary>
-    public static Caller For(int client, Volume volume, scoped in BfsCore.ExecutionContext context) => new()
+    public static Caller For(int client, Volume volume, scoped in ExecutionContext context) => new()
     {
         Client = client,
         ElapsedNanos = context.ElapsedNanos,

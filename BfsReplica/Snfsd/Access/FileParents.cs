@@ -95,7 +95,6 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
 
     private bool IsPublic(uint directory) => reachability.HiddenBy(directory, group: 0) == InodeFlags.None;
 
-    /// <summary>One step of the scan.</summary>
     public void Scan()
     {
         ref ParentScan scan = ref volume.ChangeSuper().Parents;

@@ -57,6 +57,14 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
         return status == Errno.Ok && caller.IsOutdatedFor(volume.GetInode(number)) ? Errno.EOUTDATED : status;
     }
 
+    /// <summary>The directory in which the caller may search for a name, if that is valid.</summary>
+    public Errno ResolveParent(FileHandle handle, scoped ReadOnlySpan<byte> name, scoped in Caller caller,
+        out uint number)
+    {
+        Errno status = ResolveDirectory(handle, caller, Permission.Search, out number);
+        return status == Errno.Ok ? Names.Check(name) : status;
+    }
+
     /// <summary>The inode of a directory on which the caller has a <see cref="Permission"/>.</summary>
     public Errno ResolveDirectory(FileHandle handle, scoped in Caller caller, uint wanted, out uint number)
     {

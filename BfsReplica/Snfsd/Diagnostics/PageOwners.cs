@@ -27,20 +27,10 @@ public static class PageOwners
     public static IReadOnlyList<PageOwner> Describe(StateRegion region, long regionStart, IReadOnlyList<long> pages)
     {
         long firstPage = regionStart / Volume.BlockBytes;
-        var inRegion = new long[pages.Count];
-        for (int i = 0; i < inRegion.Length; i++)
-        {
-            inRegion[i] = pages[i] >= firstPage ? pages[i] - firstPage : -1;
-        }
-        var owners = new List<PageOwner>(pages.Count);
-        foreach (PageOwner owner in Describe(region, inRegion))
-        {
-            long page = pages[owners.Count];
-            owners.Add(page >= 0 && page < firstPage
-                ? new PageOwner(page, PageKind.ReplyTable)
-                : owner with { Page = page });
-        }
-        return owners;
+        long[] inRegion = [.. pages.Select(page => page >= firstPage ? page - firstPage : -1)];
+        return [.. pages.Zip(Describe(region, inRegion), (page, owner) => page >= 0 && page < firstPage
+            ? new PageOwner(page, PageKind.ReplyTable)
+            : owner with { Page = page })];
     }
 
     /// <summary>The owner of a requested block. A deferred block has no inode.</summary>
@@ -64,14 +54,9 @@ public static class PageOwners
 
         public List<PageOwner> Run()
         {
-            var owners = new List<PageOwner>(pages.Count);
             if (!_layout.Fits)
             {
-                foreach (long page in pages)
-                {
-                    owners.Add(new PageOwner(page, PageKind.Outside));
-                }
-                return owners;
+                return [.. pages.Select(page => new PageOwner(page, PageKind.Outside))];
             }
             _volume = new Volume(region, _layout);
             _directories = new Directory(_volume);
@@ -79,11 +64,7 @@ public static class PageOwners
             FindClaims();
             WantPaths();
             _paths.Find();
-            foreach (long page in pages)
-            {
-                owners.Add(OwnerOf(page));
-            }
-            return owners;
+            return [.. pages.Select(OwnerOf)];
         }
 
         private PageKind KindOf(long page)
@@ -250,8 +231,7 @@ public static class PageOwners
                 switch (KindOf(page))
                 {
                     case PageKind.InodeTable:
-                        InodesOn(page, out List<uint> named, out _);
-                        named.ForEach(_paths.Want);
+                        InodesOn(page).Named.ForEach(_paths.Want);
                         break;
                     case PageKind.FreeBlock when _claims[BlockOn(page)] is { Inode: > 0 } claim:
                         _paths.Want(claim.Inode);
@@ -263,27 +243,13 @@ public static class PageOwners
         /// <summary>
         /// The inodes of a page that are in use, or marked so though they are not (then they are damaged).
         /// </summary>
-        private void InodesOn(long page, out List<uint> named, out int more)
+        private (List<uint> Named, int More) InodesOn(long page)
         {
-            named = [];
-            more = 0;
             long first = _layout.PartAt(page).Index * InodesPerPage;
-            for (long number = Math.Max(1, first); number < first + InodesPerPage
-                && number <= _layout.InodeCount; number++)
-            {
-                if (_volume.GetInode((uint)number).Mode == 0 && !_volume.InodeUsed((uint)number))
-                {
-                    continue;
-                }
-                if (named.Count < PageOwner.MaxNamed)
-                {
-                    named.Add((uint)number);
-                }
-                else
-                {
-                    more++;
-                }
-            }
+            uint[] used = [.. Enumerable.Range(0, InodesPerPage).Select(i => (uint)(first + i))
+                .Where(number => number >= 1 && number <= _layout.InodeCount)
+                .Where(number => _volume.GetInode(number).Mode != 0 || _volume.InodeUsed(number))];
+            return ([.. used.Take(PageOwner.MaxNamed)], Math.Max(0, used.Length - PageOwner.MaxNamed));
         }
 
         private PageOwner OwnerOf(long page)
@@ -296,7 +262,7 @@ public static class PageOwners
                 case PageKind.OrphanLists:
                     return new PageOwner(page, kind) { IsUnreadable = !AreOrphanListsValid() };
                 case PageKind.InodeTable:
-                    InodesOn(page, out List<uint> named, out int more);
+                    (List<uint> named, int more) = InodesOn(page);
                     return new PageOwner(page, kind) { Inodes = named.ConvertAll(Name), MoreInodes = more };
                 case PageKind.FreeBlock:
                     return OwnerOfBlock(page, BlockOn(page));
@@ -340,17 +306,8 @@ public static class PageOwners
                     && super.DelegatedTo <= Volume.MaxClients);
         }
 
-        private bool AreOrphanListsValid()
-        {
-            for (int client = 0; client < Volume.MaxClients; client++)
-            {
-                if (_volume.OrphanHead(client) > _layout.InodeCount)
-                {
-                    return false;
-                }
-            }
-            return true;
-        }
+        private bool AreOrphanListsValid() =>
+            Enumerable.Range(0, Volume.MaxClients).All(client => _volume.OrphanHead(client) <= _layout.InodeCount);
 
         private bool IsValid(Claim claim, long block) => claim.Kind switch
         {

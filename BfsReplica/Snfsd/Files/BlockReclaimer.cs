@@ -97,7 +97,6 @@ internal sealed class BlockReclaimer(Volume volume)
         (entry.Next, super.FirstDeferred) = (super.FirstDeferred, block);
     }
 
-    /// <summary>Frees at most <paramref name="max"/> deferred blocks.</summary>
     public void FreeDeferred(int max)
     {
         while (max > 0 && volume.Super.FirstDeferred is > 0 and var block)

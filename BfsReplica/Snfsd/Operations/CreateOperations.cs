@@ -23,11 +23,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
-        if (status == Errno.Ok)
-        {
-            status = Names.Check(name);
-        }
+        Errno status = handles.ResolveParent(handle, name, caller, out uint parent);
         if (status != Errno.Ok)
         {
             return status;
@@ -213,7 +209,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
     /// <summary>Puts a whiteout in the place of a name that a rename has just moved.</summary>
     public Errno AddWhiteout(uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller)
     {
-        var unused = new WireWriter(stackalloc byte[2 * BfsCore.FileProtocol.FileAttributes.WireBytes]);
+        var unused = new WireWriter(stackalloc byte[2 * FileAttributes.WireBytes]);
         // Without the feature the whiteout can be refused after the move.
         return volume.Has(Feature.SingleSpaceCheck)
             ? AddNode(parent, name, ModeBits.CharDevice, rdev: 0, caller, ref unused)

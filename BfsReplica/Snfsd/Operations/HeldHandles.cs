@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
@@ -10,7 +10,7 @@ internal readonly ref struct HeldHandles(ReadOnlySpan<byte> handles, bool holdsA
     /// <summary>In place of the count: the mount may hold any file.</summary>
     private const ushort Any = 0xffff;
 
-    private readonly ReadOnlySpan<byte> _handles = handles;
+    private readonly ReadOnlySpan<FileHandle> _handles = MemoryMarshal.Cast<byte, FileHandle>(handles);
 
     public static bool TryRead(scoped ref WireReader reader, Volume volume, out HeldHandles held)
     {
@@ -22,16 +22,6 @@ internal readonly ref struct HeldHandles(ReadOnlySpan<byte> handles, bool holdsA
         return reader.Ok && (any || count <= FileLimits.MaxHeldHandles);
     }
 
-    public bool Contains(FileHandle handle, bool isRegular)
-    {
-        for (int i = 0; i < _handles.Length; i += FileHandle.SizeBytes)
-        {
-            if (BinaryPrimitives.ReadUInt32LittleEndian(_handles[i..]) == handle.Inode
-                && BinaryPrimitives.ReadUInt32LittleEndian(_handles[(i + 4)..]) == handle.Generation)
-            {
-                return true;
-            }
-        }
-        return holdsAny || (isRegular && expected is not null && expected != handle);
-    }
+    public bool Contains(FileHandle handle, bool isRegular) => _handles.Contains(handle) || holdsAny
+        || (isRegular && expected is not null && expected != handle);
 }

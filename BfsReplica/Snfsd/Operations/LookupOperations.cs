@@ -1,5 +1,4 @@
 using BfsCore.FileProtocol;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsReplica.Snfsd;
 
@@ -34,11 +33,7 @@ internal sealed class LookupOperations(Volume volume, Directory directories, Han
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
-        if (status == Errno.Ok)
-        {
-            status = Names.Check(name);
-        }
+        Errno status = handles.ResolveParent(handle, name, caller, out uint parent);
         if (status != Errno.Ok)
         {
             return status;

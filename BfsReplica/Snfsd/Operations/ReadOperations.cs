@@ -1,6 +1,5 @@
 using BfsCore.FileProtocol;
 using BfsCore.State;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsReplica.Snfsd;
 
@@ -131,13 +130,13 @@ internal sealed class ReadOperations(Volume volume, HandleResolver handles, File
             return status;
         }
         ref readonly Inode inode = ref volume.GetInode(number);
-        if (!inode.IsRegular || offset >= inode.Size)
+        if (!inode.IsRegular)
         {
-            if (inode.IsRegular)
-            {
-                return Errno.ENXIO;
-            }
             return inode.IsDirectory ? Errno.EISDIR : Errno.EINVAL;
+        }
+        if (offset >= inode.Size)
+        {
+            return Errno.ENXIO;
         }
         if (!caller.MayReadOpen(inode) && !caller.MayUseOpen(inode, Permission.Write))
         {

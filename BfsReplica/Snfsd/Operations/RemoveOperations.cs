@@ -6,12 +6,6 @@ namespace BfsReplica.Snfsd;
 internal sealed class RemoveOperations(Volume volume, Directory directories, HandleResolver handles, QuotaTrees trees,
     Timestamps times, FileParents parents, Reachability reachability, OrphanLists orphans, InodeReclaimer reclaimer)
 {
-    public Errno Unlink(ref WireReader reader, scoped in Caller caller, ref WireWriter body) =>
-        Remove(ref reader, caller, wantDirectory: false, ref body);
-
-    public Errno Rmdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body) =>
-        Remove(ref reader, caller, wantDirectory: true, ref body);
-
     /// <summary>Whether an immutable or append-only flag forbids removing a file's name from a directory.</summary>
     public static bool IsNameProtected(in Inode directory, in Inode file) => directory.IsProtected || file.IsProtected;
 
@@ -57,7 +51,7 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
         body.Handle(new FileHandle(number, inode.Generation));
     }
 
-    private Errno Remove(ref WireReader reader, scoped in Caller caller, bool wantDirectory, ref WireWriter body)
+    public Errno Remove(ref WireReader reader, scoped in Caller caller, bool wantDirectory, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
         ReadOnlySpan<byte> name = reader.Name();
@@ -65,11 +59,7 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
-        if (status == Errno.Ok)
-        {
-            status = Names.Check(name);
-        }
+        Errno status = handles.ResolveParent(handle, name, caller, out uint parent);
         if (status != Errno.Ok)
         {
             return status;

@@ -112,13 +112,13 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
             return status;
         }
         ref readonly Inode source = ref volume.GetInode(sourceHandle.Inode);
-        if (!source.IsRegular || !caller.MayReadOpen(source))
+        if (!source.IsRegular)
         {
-            if (source.IsRegular)
-            {
-                return Errno.EACCES;
-            }
             return source.IsDirectory ? Errno.EISDIR : Errno.EINVAL;
+        }
+        if (!caller.MayReadOpen(source))
+        {
+            return Errno.EACCES;
         }
         int length = (int)Math.Min(wanted, source.Size - Math.Min(source.Size, sourceOffset));
         bool overlaps = target == sourceHandle.Inode

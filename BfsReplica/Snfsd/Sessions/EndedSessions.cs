@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsReplica.Snfsd;
 

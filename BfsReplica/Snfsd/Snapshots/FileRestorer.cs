@@ -120,9 +120,22 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
         }
     }
 
-    /// <summary>Restores a regular file's content from an offset on, and advances that.</summary>
+    /// <summary>Goes on with a regular file's content where the job has stopped, or begins it.</summary>
+    public void Fill(in Inode source, FileHandle file)
+    {
+        ref RestoreJob job = ref RestoreJobs.Change(volume);
+        if (job.File != file)
+        {
+            RestoreAccess(source, file);
+            (job.File, job.Offset) = (client.IsOk ? file : default, 0);
+        }
+        long written = RestoreContent(source, file, ref job.Offset);
+        ref RestoreStatus status = ref volume.ChangeSuper().Snapshots.Restore;
+        status = status with { Bytes = status.Bytes + written };
+    }
+
     /// <returns>The bytes written.</returns>
-    public long RestoreContent(in Inode source, FileHandle file, ref ulong offset)
+    private long RestoreContent(in Inode source, FileHandle file, ref ulong offset)
     {
         ref readonly Inode live = ref volume.PeekInode(file.Inode);
         if (live.Size != source.Size)

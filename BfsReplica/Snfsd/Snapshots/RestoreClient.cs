@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsReplica.Snfsd;
 
@@ -22,11 +21,9 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
     private const int CostOfOperation = 4;
 
     private readonly byte[] _arguments = new byte[Limits.MaxOperationBytes];
-    private readonly byte[] _result = new byte[RequestResultBytes];
+    private readonly byte[] _result = new byte[4 * FileAttributes.WireBytes];
     private ExecutionContext _context;
     private int _left;
-
-    private static int RequestResultBytes => 4 * BfsCore.FileProtocol.FileAttributes.WireBytes;
 
     /// <summary>EAGAIN if the step has only run out of time, or must wait for a holder.</summary>
     public Errno Status { get; private set; }

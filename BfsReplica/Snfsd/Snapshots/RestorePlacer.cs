@@ -210,7 +210,7 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
             && volume.PeekInode(live.Inode).CtimeNanos == wanted.CtimeNanos;
         if (wanted.IsRegular && !isUnchanged && !(record.IsPlaced && record.Live == live))
         {
-            FillContent(wanted, live);
+            files.Fill(wanted, live);
         }
         if (wanted.IsDirectory)
         {
@@ -232,17 +232,6 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
         (Job.File, Job.Created, Job.Unreachable) = (default, default, default);
         Status = Status with { Files = Status.Files + (entry.Name.Length == 0 ? 0 : 1) };
         _walk.Pass(entry);
-    }
-
-    private void FillContent(in Inode wanted, FileHandle live)
-    {
-        if (Job.File != live)
-        {
-            files.RestoreAccess(wanted, live);
-            (Job.File, Job.Offset) = (client.IsOk ? live : default, 0);
-        }
-        long written = files.RestoreContent(wanted, live, ref Job.Offset);
-        Status = Status with { Bytes = Status.Bytes + written };
     }
 
     /// <summary>Not a directory above the path, which would not get its flags back.</summary>

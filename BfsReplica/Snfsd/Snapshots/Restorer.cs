@@ -1,5 +1,4 @@
 using BfsCore.FileProtocol;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsReplica.Snfsd;
 

@@ -58,7 +58,6 @@ internal sealed class SnapshotTaker(Volume volume, SpaceCheck space, DelegationO
         return Errno.Ok;
     }
 
-    /// <summary>One step of background work.</summary>
     public void Step(scoped in Caller caller)
     {
         if (State.IsPending && !TryTake(caller))

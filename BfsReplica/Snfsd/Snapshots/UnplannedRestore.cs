@@ -135,16 +135,11 @@ internal sealed class UnplannedRestore(Volume volume, Directory directories, Vol
     private void RestoreFile(DirectoryEntry entry, FileHandle live, bool hasContent, scoped in Caller caller)
     {
         ref readonly Inode source = ref view.PeekInode(entry.Inode);
-        bool isUnchanged = IsSame(entry.Inode, live) && volume.PeekInode(live.Inode).CtimeNanos == source.CtimeNanos;
+        bool isUnchanged = live == view.HandleOf(entry.Inode)
+            && volume.PeekInode(live.Inode).CtimeNanos == source.CtimeNanos;
         if (source.IsRegular && !hasContent && !isUnchanged)
         {
-            if (Job.File != live)
-            {
-                files.RestoreAccess(source, live);
-                (Job.File, Job.Offset) = (client.IsOk ? live : default, 0);
-            }
-            long written = files.RestoreContent(source, live, ref Job.Offset);
-            Status = Status with { Bytes = Status.Bytes + written };
+            files.Fill(source, live);
         }
         if (client.IsOk)
         {
@@ -219,7 +214,7 @@ internal sealed class UnplannedRestore(Volume volume, Directory directories, Vol
         ref readonly Inode source = ref view.PeekInode(number);
         ref readonly Inode live = ref volume.PeekInode(handle.Inode);
         return files.IsAlike(source, live) && (source.IsDirectory
-            || (IsSame(number, handle) && MayOverwrite(source, handle))
+            || (handle == view.HandleOf(number) && MayOverwrite(source, handle))
             || (live.Nlink == 1 && (live.Uid == source.Uid || handle == Job.Created)));
     }
 
@@ -230,9 +225,6 @@ internal sealed class UnplannedRestore(Volume volume, Directory directories, Vol
         return Job.PathBytes == 0 || live.Nlink == 1 || Job.File == handle
             || (live.Size, live.MtimeNanos) == (source.Size, source.MtimeNanos);
     }
-
-    private bool IsSame(uint number, FileHandle live) =>
-        live == new FileHandle(number, view.PeekInode(number).Generation);
 
     /// <summary>A quota that was set since the snapshot may separate two names; each then gets a file.</summary>
     private bool MayLink(FileHandle file, FileHandle present) =>

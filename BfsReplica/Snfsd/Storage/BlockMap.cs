@@ -217,7 +217,7 @@ internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
     {
         for (int i = 0; i < Roots; i++)
         {
-            int root = InOrder(i, 0, Roots);
+            int root = volume.Has(Feature.AscendingFree) ? i : Roots - 1 - i;
             if (Get(map, root) != 0 && first < StartOf(root + 1)
                 && !FreeTree(map, root, LevelsOf(root), Math.Max(0, first - StartOf(root)), ref budget))
             {
@@ -257,16 +257,12 @@ internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
         return isDone && first > 0;
     }
 
-    /// <summary>A word of the child that is freed first, see <see cref="InOrder"/>.</summary>
+    /// <summary>
+    /// A word of the child that is freed first. Those blocks are reused first while the rest is deferred, so ascending
+    /// order gives new files adjacent blocks.
+    /// </summary>
     private int Find(ReadOnlySpan<uint> children) =>
         volume.Has(Feature.AscendingFree) ? children.IndexOfAnyExcept(0u) : children.LastIndexOfAnyExcept(0u);
-
-    /// <summary>
-    /// The blocks that are freed first are reused first while the rest is deferred, so ascending order gives new files
-    /// adjacent blocks.
-    /// </summary>
-    private int InOrder(int index, int first, int end) =>
-        volume.Has(Feature.AscendingFree) ? index : first + end - 1 - index;
 
     private bool Free(Span<uint> pointers, int slot, ref int budget)
     {

@@ -14,10 +14,8 @@ internal static class Leaf
     public const int HeaderBytes = 4;
     public const int EntryHeaderBytes = 13;
 
-    /// <summary>The size of the smallest entry.</summary>
     public const int MinEntryBytes = EntryHeaderBytes + 1;
 
-    /// <summary>The size of the largest entry.</summary>
     public const int MaxEntryBytes = EntryHeaderBytes + BfsCore.FileProtocol.FileLimits.MaxNameBytes;
 
     public static int Count(ReadOnlySpan<byte> leaf) => BinaryPrimitives.ReadUInt16LittleEndian(leaf);

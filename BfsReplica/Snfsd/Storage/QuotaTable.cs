@@ -86,7 +86,6 @@ internal sealed class QuotaTable(Volume volume)
         CountAll();
     }
 
-    /// <summary>Removes a quota.</summary>
     public void End(ulong subject)
     {
         volume.ChangeSuper().QuotaCount--;

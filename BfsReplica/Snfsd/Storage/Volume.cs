@@ -142,25 +142,22 @@ internal sealed class Volume
         }
     }
 
-    /// <summary>The superblock, to read.</summary>
     public ref readonly Superblock Super => ref _region.Get<Superblock>(0);
 
-    /// <summary>The superblock, to change.</summary>
     public ref Superblock ChangeSuper() => ref _region.Modify<Superblock>(0);
 
     /// <summary>Writes the superblock and the root directory. Zeroed bitmaps mean that everything is free.</summary>
     private void Format(uint ownerUid, uint ownerGid, bool sharedRoot)
     {
-        VolumeLayout layout = _layout;
         ref Superblock super = ref ChangeSuper();
         super.Magic = Superblock.ExpectedMagic;
         super.Version = Superblock.ExpectedVersion;
-        super.InodeBitmapPage = layout.InodeBitmapPage;
-        super.BlockBitmapPage = layout.BlockBitmapPage;
-        super.InodeTablePage = layout.InodeTablePage;
-        super.DataPage = layout.DataPage;
-        super.InodeCount = layout.FoundingInodes;
-        super.BlockCount = layout.NarrowBlockCount;
+        super.InodeBitmapPage = _layout.InodeBitmapPage;
+        super.BlockBitmapPage = _layout.BlockBitmapPage;
+        super.InodeTablePage = _layout.InodeTablePage;
+        super.DataPage = _layout.DataPage;
+        super.InodeCount = _layout.FoundingInodes;
+        super.BlockCount = _layout.NarrowBlockCount;
         super.InodesFree = super.InodeCount - 1;
         super.BlocksFree = super.BlockCount;
         super.InodeHint = 2;
@@ -187,7 +184,6 @@ internal sealed class Volume
     /// <summary>Notified before each inode is changed; null while there are no quotas.</summary>
     public QuotaUsage? Usage { get; set; }
 
-    /// <summary>An inode, to read.</summary>
     public ref readonly Inode GetInode(uint number)
     {
         Touched?.ReadObject(SnapshotId == 0 ? number : SnapshotWire.HandleOf(SnapshotId, number).Inode);
@@ -276,7 +272,6 @@ internal sealed class Volume
     /// <summary>Where a page's content is for this instance; 0 if the snapshot has none.</summary>
     private long Locate(long page) => SnapshotId == 0 ? page : Versions.Locate(page, _epoch);
 
-    /// <summary>A page of the region, to read.</summary>
     public ReadOnlySpan<byte> Page(long number) => _region.Read(number * BlockBytes, BlockBytes);
 
     /// <summary>A data block, to read. Blocks are numbered from 1; 0 is a hole.</summary>
@@ -286,7 +281,6 @@ internal sealed class Volume
         return _region.Read(OffsetOf(number), BlockBytes);
     }
 
-    /// <summary>Part of a data block, to change.</summary>
     public Span<byte> ChangeBlock(long number, int offset, int length) =>
         _region.Modify(Unshare(number) + offset, length);
 
@@ -323,18 +317,15 @@ internal sealed class Volume
     /// <summary>The deferred free that is stored in a data block, to read.</summary>
     public ref readonly DeferredFree GetDeferred(long number) => ref _region.Get<DeferredFree>(OffsetOf(number));
 
-    /// <summary>The deferred free that is stored in a data block, to change.</summary>
     public ref DeferredFree ChangeDeferred(long number) => ref _region.Modify<DeferredFree>(OffsetOf(number));
 
     /// <summary>The partial delegation in an active slot, to read.</summary>
     public ref readonly PartialDelegation GetDelegation(int slot) =>
         ref _region.Get<PartialDelegation>(OffsetOf(Super.Delegations.Slots[slot].Block));
 
-    /// <summary>The partial delegation in an active slot, to change.</summary>
     public ref PartialDelegation ChangeDelegation(int slot) =>
         ref _region.Modify<PartialDelegation>(OffsetOf(Super.Delegations.Slots[slot].Block));
 
-    /// <summary>The block map of deferred blocks.</summary>
     public BlockMap MapOf(in DeferredFree entry) =>
         entry.IsShared ? MapOf(entry.Flags) : SystemMap(MapOf(entry.Flags).Reach);
 

@@ -69,7 +69,6 @@ internal readonly record struct VolumeLayout(long FoundingPages, uint FoundingIn
     /// <summary>Blocks in each <see cref="Zone"/> but the last; fewer in tests.</summary>
     public long ZoneBlocks { get; init; } = Zone.DefaultBlocks;
 
-    /// <summary>Whether a block number is valid.</summary>
     public bool HasBlock(long number) => number >= 1 && number <= BlockCount;
 
     public long PageOfBlock(long number) =>

@@ -59,7 +59,6 @@ internal static class XattrEntries
     public static ReadOnlySpan<byte> ValueAt(ReadOnlySpan<byte> all, int at) =>
         all.Slice(ValueStart(all, at), ValueBytesAt(all, at));
 
-    /// <summary>Where the value of an entry begins.</summary>
     public static int ValueStart(ReadOnlySpan<byte> all, int at) => at + HeadBytes + all[at];
 
     public static void Write(Span<byte> to, scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value)
