@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.State;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTestKit.Determinism;
 

@@ -21,9 +21,4 @@ internal sealed class ServiceWorkload(IService service, Func<Random, byte[]> ope
         bool readOnly = service.IsReadOnly(next) ? !random.PerMille(200) : random.PerMille(10);
         return ([.. BitConverter.GetBytes(_number++), .. next], readOnly);
     }
-
-    public void Completed(byte[] operation, ReadOnlySpan<byte> result)
-    {
-        // Later operations do not depend on results.
-    }
 }

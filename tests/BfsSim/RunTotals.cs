@@ -7,6 +7,8 @@ namespace BfsSim;
 /// <param name="profileOf">Which profile a seed is run in; null for the common mix.</param>
 internal sealed class RunTotals(Func<long, string?> profileOf)
 {
+    private static readonly JsonSerializerOptions s_indented = new() { WriteIndented = true };
+
     private readonly Lock _lock = new();
     private readonly Tally _times = new();
     private readonly Tally _runs = new();
@@ -101,28 +103,14 @@ internal sealed class RunTotals(Func<long, string?> profileOf)
     {
         lock (_lock)
         {
-            using FileStream file = File.Create(path);
-            using var json = new Utf8JsonWriter(file, new JsonWriterOptions { Indented = true });
-            json.WriteStartObject();
-            json.WriteNumber("seeds", _seeds);
-            json.WriteNumber("operations", _times[SimResult.OperationsName]);
-            json.WriteNumber("seconds", (long)(DateTime.UtcNow - _start).TotalSeconds);
-            json.WriteStartObject("failures");
-            foreach ((long seed, string failure) in _failures)
+            File.WriteAllText(path, JsonSerializer.Serialize(new
             {
-                json.WriteString(CommandFor(seed, profileOf(seed)), failure);
-            }
-            json.WriteEndObject();
-            json.WriteStartObject("counts");
-            foreach ((string name, long times) in _times.Counts)
-            {
-                json.WriteStartObject(name);
-                json.WriteNumber("runs", _runs[name]);
-                json.WriteNumber("times", times);
-                json.WriteEndObject();
-            }
-            json.WriteEndObject();
-            json.WriteEndObject();
+                seeds = _seeds,
+                operations = _times[SimResult.OperationsName],
+                seconds = (long)(DateTime.UtcNow - _start).TotalSeconds,
+                failures = _failures.ToDictionary(f => CommandFor(f.Key, profileOf(f.Key)), f => f.Value),
+                counts = _times.Counts.ToDictionary(c => c.Key, c => new { runs = _runs[c.Key], times = c.Value }),
+            }, s_indented));
         }
     }
 

@@ -20,8 +20,7 @@ internal sealed class GreedyReplica(Func<Replica> engine, Func<PagedState> pages
     private const int KeysEveryMillis = 10;
 
     /// <summary>Requests per peer and millisecond, for batches and for pages.</summary>
-    public int StatusEachMilli { get; init; } = 4;
-    public int FetchesEachMilli { get; init; } = 4;
+    private const int RequestsEachMilli = 4;
 
     public void Act(long milli)
     {
@@ -33,11 +32,11 @@ internal sealed class GreedyReplica(Func<Replica> engine, Func<PagedState> pages
             {
                 continue;
             }
-            for (int i = 0; i < StatusEachMilli; i++)
+            for (int i = 0; i < RequestsEachMilli; i++)
             {
                 send(to, status);
             }
-            for (int i = 0; i < FetchesEachMilli; i++)
+            for (int i = 0; i < RequestsEachMilli; i++)
             {
                 send(to, Fetch(self, to, milli + i));
             }

@@ -6,14 +6,10 @@ namespace BfsSim.Byzantine;
 /// <summary>A client that does without its engine, for one of the attacks that the benchmark measures too.</summary>
 internal sealed class AttackingClient : ISendStrategy, IListener
 {
-    private const int MillisecondMicros = 1_000;
-
     /// <summary>The number of correct clients' keys that it reads: all of them in the profiles that use it.</summary>
     public const int Keys = 2;
 
-    private readonly FaultyClient _self;
     private readonly ClientAttack _attack;
-    private long _milli;
 
     public AttackingClient(FaultyClient self, Func<AttackSite, ClientAttack> attack, long beginsMicros = 0)
     {
@@ -21,16 +17,9 @@ internal sealed class AttackingClient : ISendStrategy, IListener
         byte[][] reads = [.. Enumerable.Range(0, Keys)
             .Select(i => Encoding.ASCII.GetBytes($"key{i}"))
             .Select(key => (byte[])[(byte)'g', (byte)key.Length, .. key])];
-        (_self, _attack) = (self, attack(self.SiteFor(new AttackOperations(write, reads))));
+        _attack = attack(self.SiteFor(new AttackOperations(write, reads)));
         self.After(1, _attack.Begin);
-        self.After(beginsMicros + MillisecondMicros, Act);
-    }
-
-    private void Act()
-    {
-        _self.Count(this);
-        _attack.Act(++_milli);
-        _self.After(MillisecondMicros, Act);
+        self.EveryMilli(this, _attack.Act, beginsMicros);
     }
 
     public void Hear(int from, byte[] message) => _attack.Hear(message);

@@ -10,31 +10,20 @@ namespace BfsSim.Byzantine;
 /// backup can partly confirm; or that nothing or the null batch did; or it repeats an old VIEW-CHANGE, as if it lagged;
 /// or it invents a checkpoint. This exercises the checkpoint choice and conditions A1, A2 and B of §3.2.4.
 /// </summary>
-internal sealed class Conspirator : ISendStrategy
+internal sealed class Conspirator(FaultyReplica self) : ISendStrategy
 {
     private const int Behind = 4, Ahead = 5;
     private const int Remembered = 8;
 
-    private readonly FaultyReplica _self;
-    private readonly int _group;
-    private readonly int _lyingPerMille;
-    private readonly int _claim;
+    private readonly int _group = self.DrawOther();
+    private readonly int _lyingPerMille = self.Random.Choose(50, 300, 1000);
 
     // The same for all receivers, or no backup would acknowledge it.
-    private readonly Digest _invented;
-    private readonly int _back;
+    private readonly Digest _invented = self.Random.NextDigest();
+    private readonly int _back = self.Random.Choose(1, 1, 1, 2);
+    private readonly int _claim = self.Random.Choose(0, 0, 1, 1, 2, 3, Behind, Ahead);
     private readonly Dictionary<(long View, long Seq), Digest> _told = [];
     private readonly Queue<ViewChangeFacts> _said = new();
-
-    public Conspirator(FaultyReplica self)
-    {
-        _self = self;
-        _group = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
-        _lyingPerMille = self.Random.Choose(50, 300, 1000);
-        _invented = self.RandomDigest();
-        _back = self.Random.Choose(1, 1, 1, 2);
-        _claim = self.Random.Choose(0, 0, 1, 1, 2, 3, Behind, Ahead);
-    }
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -45,11 +34,11 @@ internal sealed class Conspirator : ISendStrategy
                 break;
             case MessageTag.Commit or MessageTag.Committed when to == _group
                 && _told.TryGetValue(Batch.NumbersOf(message), out Digest told):
-                send(Batch.WithDigest(_self, (byte[])message.Clone(), told));
+                send(Batch.WithDigest(self, (byte[])message.Clone(), told));
                 break;
-            case MessageTag.ViewChange when ViewChange.TryParse(message, _self.Config, out ViewChange honest)
-                && honest.Replica.Value == _self.Address:
-                _self.Count(this);
+            case MessageTag.ViewChange when ViewChange.TryParse(message, self.Config, out ViewChange honest)
+                && honest.Replica.Value == self.Address:
+                self.Count(this);
                 send(Claim(honest));
                 break;
             default:
@@ -62,29 +51,24 @@ internal sealed class Conspirator : ISendStrategy
     private void Propose(int to, byte[] message, Action<byte[]> send)
     {
         (long View, long Seq) numbers = Batch.NumbersOf(message);
-        if (to == _group && (_told.ContainsKey(numbers) || _self.Random.PerMille(_lyingPerMille))
-            && Batch.TryRead(message, _self.Format) is { } batch)
+        if (to == _group && (_told.ContainsKey(numbers) || self.Random.PerMille(_lyingPerMille))
+            && Batch.TryRead(message, self.Format) is { } batch)
         {
             batch.TimeNanos++;
-            message = batch.Write(_self);
+            message = batch.Write(self);
             _told[numbers] = Batch.DigestOf(message);
-            _self.Count(this);
+            self.Count(this);
         }
         send(message);
         if (to == _group)
         {
             // It commits first, so that the one may commit alone.
-            SendVote(MessageTag.Commit, numbers, message, send);
+            send(Vote(MessageTag.Commit));
         }
-        SendVote(MessageTag.Prepare, numbers, message, send);
-    }
+        send(Vote(MessageTag.Prepare));
 
-    private void SendVote(MessageTag tag, (long View, long Seq) numbers, byte[] prePrepare, Action<byte[]> send)
-    {
-        var vote = new byte[Vote.SizeFor(_self.Format)];
-        Vote.Write(vote, tag, _self.Format, new View(numbers.View), new SeqNum(numbers.Seq), Batch.DigestOf(prePrepare),
-            new ReplicaId(_self.Address));
-        send(_self.Seal(vote));
+        byte[] Vote(MessageTag tag) =>
+            self.WriteVote(tag, new View(numbers.View), new SeqNum(numbers.Seq), Batch.DigestOf(message));
     }
 
     private byte[] Claim(in ViewChange honest)
@@ -100,7 +84,7 @@ internal sealed class Conspirator : ISendStrategy
         foreach (((long view, long number), Digest told) in _told)
         {
             var seq = new SeqNum(number);
-            if (_claim < 2 && seq > honest.StableCheckpoint && seq <= honest.StableCheckpoint + _self.Config.LogSize
+            if (_claim < 2 && seq > honest.StableCheckpoint && seq <= honest.StableCheckpoint + self.Config.LogSize
                 && view <= last)
             {
                 // In its own view, or in one so late that nothing else that prepared is later.
@@ -117,8 +101,8 @@ internal sealed class Conspirator : ISendStrategy
         IReadOnlyList<ViewChangeEntry> checkpoints = facts.Checkpoints;
         if (_claim == Ahead && checkpoints.Count > 0)
         {
-            SeqNum next = checkpoints[^1].Seq + _self.Config.CheckpointPeriod;
-            if (next <= honest.StableCheckpoint + _self.Config.LogSize)
+            SeqNum next = checkpoints[^1].Seq + self.Config.CheckpointPeriod;
+            if (next <= honest.StableCheckpoint + self.Config.LogSize)
             {
                 checkpoints = [.. checkpoints, new ViewChangeEntry(next, _invented, default)];
             }
@@ -146,7 +130,7 @@ internal sealed class Conspirator : ISendStrategy
     private byte[] Write(in ViewChange honest, SeqNum stable, IReadOnlyList<ViewChangeEntry> checkpoints,
         IReadOnlyList<ViewChangeEntry> p, IReadOnlyList<ViewChangeEntry> q)
     {
-        _self.ViewChanges.Learn(honest);
-        return _self.ViewChanges.Write(honest.View, stable, honest.Replica, checkpoints, p, q);
+        self.ViewChanges.Learn(honest);
+        return self.ViewChanges.Write(honest.View, stable, honest.Replica, checkpoints, p, q);
     }
 }

@@ -10,39 +10,31 @@ namespace BfsSim.Byzantine;
 /// next primary it waits for a replica that saw none of this, copies that one's VIEW-CHANGE, starts the view from their
 /// old checkpoint, and proposes other batches for committed numbers. The checkpoint choice (§3.2.4) must prevent this.
 /// </summary>
-internal sealed class Divider : ISendStrategy, IListener
+internal sealed class Divider(FaultyReplica self) : ISendStrategy, IListener
 {
-    private readonly FaultyReplica _self;
-    private readonly int _ahead;
-    private readonly long _commitDelayMicros;
+    private readonly int _ahead = self.DrawOther();
+    private readonly long _commitDelayMicros = self.Random.Choose(2_000, 10_000, 30_000);
     private readonly Dictionary<int, (byte[] Message, ViewChangeFacts Facts)> _heard = [];
     private byte[]? _proposal;
     private View _view;
     private bool _decided;
 
-    public Divider(FaultyReplica self)
-    {
-        _self = self;
-        _ahead = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
-        _commitDelayMicros = self.Random.Choose(2_000, 10_000, 30_000);
-    }
-
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
         MessageTag tag = FaultyReplica.TagOf(message);
-        if (to >= _self.N)
+        if (to >= self.N)
         {
             send(message);
         }
         else if (tag == MessageTag.Commit && to == _ahead
-            && Batch.NumbersOf(message).Seq % _self.Config.CheckpointPeriod == 0)
+            && Batch.NumbersOf(message).Seq % self.Config.CheckpointPeriod == 0)
         {
-            _self.After(_commitDelayMicros, () => send(message));
+            self.After(_commitDelayMicros, () => send(message));
         }
         else if (!(tag == MessageTag.Checkpoint && to != _ahead)
-            && !(tag == MessageTag.NewView && Leads(_self.Engine.View))
-            && !(tag == MessageTag.ViewChange && ViewChange.TryParse(message, _self.Config, out ViewChange own)
-                && own.Replica.Value == _self.Address && Leads(own.View)))
+            && !(tag == MessageTag.NewView && self.Leads(self.Engine.View))
+            && !(tag == MessageTag.ViewChange && ViewChange.TryParse(message, self.Config, out ViewChange own)
+                && own.Replica.Value == self.Address && self.Leads(own.View)))
         {
             send(message);
         }
@@ -51,17 +43,15 @@ internal sealed class Divider : ISendStrategy, IListener
     public void Hear(int from, byte[] message)
     {
         MessageTag tag = FaultyReplica.TagOf(message);
-        if (tag == MessageTag.PrePrepare && PrePrepare.TryParse(message, _self.Format, out PrePrepare proposal)
-            && Batch.TryRead(message, _self.Format) is { } batch
-            && batch.Entries.TrueForAll(e => e.Bytes.Length > PrePrepare.SeparateEntryBytes))
+        if (tag == MessageTag.PrePrepare && PrePrepare.TryParse(message, self.Format, out PrePrepare proposal)
+            && Batch.TryRead(message, self.Format) is { } batch
+            && batch.Entries.TrueForAll(e => e.Bytes.Length > PrePrepare.SeparateEntryBytes)
+            && proposal.RequestCount > 0)
         {
-            if (proposal.RequestCount > 0)
-            {
-                _proposal = message;
-            }
+            _proposal = message;
         }
-        if (tag != MessageTag.ViewChange || !ViewChange.TryParse(message, _self.Config, out ViewChange other)
-            || other.Replica.Value != from || !Leads(other.View) || other.View < _view)
+        if (tag != MessageTag.ViewChange || !ViewChange.TryParse(message, self.Config, out ViewChange other)
+            || other.Replica.Value != from || !self.Leads(other.View) || other.View < _view)
         {
             return;
         }
@@ -74,8 +64,6 @@ internal sealed class Divider : ISendStrategy, IListener
         Divide();
     }
 
-    private bool Leads(View view) => view.Primary(_self.N).Value == _self.Address;
-
     /// <summary>
     /// Looks for a replica whose VIEW-CHANGE, duplicated, supports a start below another replica's checkpoint.
     /// </summary>
@@ -83,7 +71,7 @@ internal sealed class Divider : ISendStrategy, IListener
     {
         foreach ((int behind, (_, ViewChangeFacts facts)) in _heard)
         {
-            if (facts.Checkpoints.Count == 0 || _self.Config.F > 1)
+            if (facts.Checkpoints.Count == 0 || self.Config.F > 1)
             {
                 continue;
             }
@@ -97,12 +85,12 @@ internal sealed class Divider : ISendStrategy, IListener
     /// <summary>Starts the view there if the messages support it and report nothing above it.</summary>
     private void Consider(ViewChangeEntry start, int[] others)
     {
-        byte[] own = _self.WriteViewChange(_view, start.Seq, _self.Address, [start], [], []);
-        BfsAssert.That(ViewChange.TryParse(own, _self.Config, out ViewChange said));
+        byte[] own = self.WriteViewChange(_view, start.Seq, self.Address, [start], [], []);
+        ViewChange said = self.ParseViewChange(own);
         List<ViewChangeFacts> s = [ViewChangeFacts.From(said), .. others.Select(o => _heard[o].Facts)];
-        if (_decided || !NewViewDecision.TryChooseCheckpoint(s, _self.Config.F, out SeqNum checkpoint, out Digest state)
+        if (_decided || !NewViewDecision.TryChooseCheckpoint(s, self.Config.F, out SeqNum checkpoint, out Digest state)
             || s.TrueForAll(m => m.StableCheckpoint <= checkpoint)
-            || NewViewDecision.HighestUseful(s, checkpoint, _self.Config.LogSize) > checkpoint)
+            || NewViewDecision.HighestUseful(s, checkpoint, self.Config.LogSize) > checkpoint)
         {
             return;
         }
@@ -112,24 +100,24 @@ internal sealed class Divider : ISendStrategy, IListener
     private void Begin(byte[] own, int[] others, SeqNum checkpoint, Digest state)
     {
         _decided = true;
-        _self.Count(this);
+        self.Count(this);
         var named = new List<ViewChangeEntry>();
         foreach (byte[] message in others.Select(o => _heard[o].Message).Append(own))
         {
-            BfsAssert.That(ViewChange.TryParse(message, _self.Config, out ViewChange parsed));
+            ViewChange parsed = self.ParseViewChange(message);
             named.Add(new ViewChangeEntry(new SeqNum(parsed.Replica.Value), parsed.Identity, default));
         }
-        var newView = new byte[NewView.SizeFor(named.Count, 0, _self.Format)];
-        NewView.Write(newView, _self.Format, _view, checkpoint, state, new ReplicaId(_self.Address), named, []);
-        _self.SendToOthers(own);
-        _self.SendToOthers(_self.Seal(newView));
-        if (_proposal is not null && Batch.TryRead(_proposal, _self.Format) is { } batch)
+        var newView = new byte[NewView.SizeFor(named.Count, 0, self.Format)];
+        NewView.Write(newView, self.Format, _view, checkpoint, state, new ReplicaId(self.Address), named, []);
+        self.SendToOthers(own);
+        self.SendToOthers(self.Seal(newView));
+        if (_proposal is not null && Batch.TryRead(_proposal, self.Format) is { } batch)
         {
             // A little later, or it would be there before the view.
             (batch.View, batch.Seq) = (_view, checkpoint.Next);
             batch.TimeNanos++;
-            byte[] proposal = batch.Write(_self, _self.Address);
-            _self.After(_commitDelayMicros, () => _self.SendToOthers(proposal));
+            byte[] proposal = batch.Write(self, self.Address);
+            self.After(_commitDelayMicros, () => self.SendToOthers(proposal));
         }
     }
 }

@@ -12,7 +12,7 @@ internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
     /// <summary>The time until the others have disputed; then slightly more than the primary's timeout.</summary>
     private const int OthersDoubtMicros = 60_000, PrimaryWaitsMicros = 31_000;
 
-    private readonly int _firstTo = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
+    private readonly int _firstTo = self.DrawOther();
     private readonly ClientId _client = self.Config.Clients[^1].Id;
     private readonly Dictionary<(long View, long Seq), Digest> _first = [];
 
@@ -67,12 +67,9 @@ internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
 
     private void Vote(Batch batch, Digest digest, int except)
     {
-        for (int to = 0; to < self.N; to++)
+        foreach (int to in self.Others.Where(other => other != except))
         {
-            if (to != except && to != self.Address)
-            {
-                VoteTo(to, batch, digest);
-            }
+            VoteTo(to, batch, digest);
         }
     }
 

@@ -29,6 +29,15 @@ internal abstract class FaultyNode(SimNode node, EventQueue events, SimRandom ra
         Repeatedly(longestMicros, action);
     });
 
+    /// <summary>Runs an attack every millisecond, with the number of that millisecond; each counts as a lie.</summary>
+    public void EveryMilli(ISendStrategy strategy, Action<long> act, long afterMicros = 0, long milli = 1) =>
+        After(afterMicros + 1_000, () =>
+        {
+            Count(strategy);
+            act(milli);
+            EveryMilli(strategy, act, afterMicros: 0, milli + 1);
+        });
+
     /// <summary>Counts a lie.</summary>
     public void Count(ISendStrategy strategy) => tally.Add($"lies of {strategy.GetType().Name}");
 

@@ -31,14 +31,17 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     /// <summary>Gives its engine a client's message.</summary>
     public void Deliver(ClientId from, byte[] message) => node.Deliver(N + Config.ClientIndex(from), message);
 
+    public IEnumerable<int> Others => Enumerable.Range(0, N).Where(other => other != Address);
+
+    public int DrawOther() => (Address + 1 + Random.Below(N - 1)) % N;
+
+    public bool Leads(View view) => view.Primary(N).Value == Address;
+
     public void SendToOthers(byte[] message)
     {
-        for (int to = 0; to < N; to++)
+        foreach (int to in Others)
         {
-            if (to != Address)
-            {
-                Send(to, message);
-            }
+            Send(to, message);
         }
     }
 
@@ -56,7 +59,8 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     /// <summary>Makes the MACs of a message right again after a change.</summary>
     public byte[] Seal(byte[] message)
     {
-        BfsAssert.That(MessageHeader.TryReadTag(message, out MessageTag tag));
+        bool hasTag = MessageHeader.TryReadTag(message, out MessageTag tag);
+        BfsAssert.That(hasTag);
         ReplicaKeys keys = _stolen ?? node.Replica.Keys;
         if (tag == MessageTag.Reply)
         {
@@ -126,18 +130,19 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     public void Spoil(byte[] message, int replica) =>
         message[message.Length - (Format.Signed ? 1 : (N - replica) * MessageHeader.TagBytes)] ^= 1;
 
-    public byte[] WriteVote(MessageTag tag, View view, SeqNum seq, in Digest digest)
+    /// <summary>For a message that is known to be one.</summary>
+    public ViewChange ParseViewChange(byte[] message)
     {
-        var vote = new byte[Vote.SizeFor(Format)];
-        Vote.Write(vote, tag, Format, view, seq, digest, new ReplicaId(Address));
-        return Seal(vote);
+        bool isValid = ViewChange.TryParse(message, Config, out ViewChange parsed);
+        BfsAssert.That(isValid);
+        return parsed;
     }
 
-    public Digest RandomDigest()
+    public byte[] WriteVote(MessageTag tag, View view, SeqNum seq, in Digest digest, int? name = null)
     {
-        Span<byte> bytes = stackalloc byte[Digest.SizeBytes];
-        Random.Fill(bytes);
-        return Digest.Read(bytes);
+        var vote = new byte[Vote.SizeFor(Format)];
+        Vote.Write(vote, tag, Format, view, seq, digest, new ReplicaId(name ?? Address));
+        return Seal(vote);
     }
 
     public static MessageTag TagOf(byte[] message) =>

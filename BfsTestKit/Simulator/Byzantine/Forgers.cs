@@ -7,7 +7,7 @@ namespace BfsSim.Byzantine;
 /// <summary>Sends its own and invented messages in the names of other replicas, whose MACs it cannot compute.</summary>
 internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
 {
-    private readonly int _victim = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
+    private readonly int _victim = self.DrawOther();
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -19,29 +19,19 @@ internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
         send(message);
         if (to == _victim && tag == MessageTag.PrePrepare && Batch.TryRead(message, self.Format) is { } batch)
         {
-            ForAllOthers(to, name => Vote(MessageTag.Prepare, batch, message, name, send));
-            ForAllOthers(to, name => Vote(MessageTag.Commit, batch, message, name, send));
+            SendVotes(MessageTag.Prepare, batch, Batch.DigestOf(message), send);
+            SendVotes(MessageTag.Commit, batch, Batch.DigestOf(message), send);
         }
     }
 
-    private void ForAllOthers(int to, Action<int> act)
+    /// <summary>In the name of every replica but the victim.</summary>
+    private void SendVotes(MessageTag tag, Batch batch, Digest digest, Action<byte[]> send)
     {
-        for (int name = 0; name < self.N; name++)
+        foreach (int name in Enumerable.Range(0, self.N).Where(name => name != _victim))
         {
-            if (name != to)
-            {
-                act(name);
-            }
+            self.Count(this);
+            send(self.WriteVote(tag, batch.View, batch.Seq, digest, name));
         }
-    }
-
-    private void Vote(MessageTag tag, Batch batch, byte[] prePrepare, int name, Action<byte[]> send)
-    {
-        var vote = new byte[BfsCore.Messages.Vote.SizeFor(self.Format)];
-        BfsCore.Messages.Vote.Write(vote, tag, self.Format, batch.View, batch.Seq, Batch.DigestOf(prePrepare),
-            new ReplicaId(name));
-        self.Count(this);
-        send(self.Seal(vote));
     }
 
     /// <summary>An invented result in the name of every replica.</summary>
@@ -63,7 +53,7 @@ internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
 /// <summary>Sends other content under a digest that stays: of requests, of batches, of results.</summary>
 internal sealed class Substitutor(FaultyReplica self) : ISendStrategy
 {
-    private readonly int _victim = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
+    private readonly int _victim = self.DrawOther();
     private readonly bool _requests = self.Random.PerMille(500);
 
     public void Send(int to, byte[] message, Action<byte[]> send)
@@ -109,12 +99,9 @@ internal sealed class Substitutor(FaultyReplica self) : ISendStrategy
         {
             return message;
         }
-        Digest digest = Batch.DigestOf(message);
         batch.TimeNanos++;
-        byte[] changed = batch.Write(self);
-        digest.Write(changed.AsSpan(32));
         self.Count(this);
-        return self.Seal(changed);
+        return Batch.WithDigest(self, batch.Write(self), Batch.DigestOf(message));
     }
 }
 

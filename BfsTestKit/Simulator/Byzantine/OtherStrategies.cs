@@ -44,35 +44,25 @@ internal sealed class KeyChanger : ISendStrategy
             self.Engine.Keys.Refresh();
         }
     });
-
-    public void Send(int to, byte[] message, Action<byte[]> send) => send(message);
 }
 
 /// <summary>Fetches state that it does not need, so that others retain checkpoints for it.</summary>
 internal sealed class GreedyFetcher : ISendStrategy
 {
-    private readonly FaultyReplica _self;
+    public GreedyFetcher(FaultyReplica self) => self.Repeatedly(20_000, () => Fetch(self));
 
-    public GreedyFetcher(FaultyReplica self)
+    private void Fetch(FaultyReplica self)
     {
-        _self = self;
-        self.Repeatedly(20_000, Fetch);
-    }
-
-    public void Send(int to, byte[] message, Action<byte[]> send) => send(message);
-
-    private void Fetch()
-    {
-        int to = (_self.Address + 1 + _self.Random.Below(_self.N - 1)) % _self.N;
-        var checkpoint = new SeqNum(Math.Max(0, _self.Engine.StableCheckpoint.Value
-            - (_self.Config.CheckpointPeriod * _self.Random.Below(3))));
+        int to = self.DrawOther();
+        var checkpoint = new SeqNum(Math.Max(0, self.Engine.StableCheckpoint.Value
+            - (self.Config.CheckpointPeriod * self.Random.Below(3))));
         var message = new byte[BfsCore.Messages.Fetch.TotalBytes];
-        BfsCore.Messages.Fetch.Write(message, checkpoint, _self.Random.Below(4), _self.Random.Choose(0, 1, 1000),
-            _self.Random.PerMille(500) ? 0 : _self.Random.NextUInt64(), new ReplicaId(_self.Address));
-        _self.Engine.Keys.AuthenticateTo(new ReplicaId(to), message.AsSpan(0, BfsCore.Messages.Fetch.HeaderBytes),
+        BfsCore.Messages.Fetch.Write(message, checkpoint, self.Random.Below(4), self.Random.Choose(0, 1, 1000),
+            self.Random.PerMille(500) ? 0 : self.Random.NextUInt64(), new ReplicaId(self.Address));
+        self.Engine.Keys.AuthenticateTo(new ReplicaId(to), message.AsSpan(0, BfsCore.Messages.Fetch.HeaderBytes),
             message.AsSpan(BfsCore.Messages.Fetch.HeaderBytes));
-        _self.Count(this);
-        _self.Send(to, message);
+        self.Count(this);
+        self.Send(to, message);
     }
 }
 

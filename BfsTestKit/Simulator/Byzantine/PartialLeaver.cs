@@ -66,7 +66,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
     private void LeaveEarly()
     {
         // As the active primary it would end the view at once; as the next primary its VIEW-CHANGE is not awaited.
-        if (_self.Engine.ViewActive != (_self.Engine.View.Primary(_self.N).Value == _self.Address))
+        if (_self.Engine.ViewActive != _self.Leads(_self.Engine.View))
         {
             LeaveFor(_self.Engine.View.Next);
         }
@@ -76,12 +76,9 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
     {
         byte[] message = _self.WriteViewChange(view, _self.Engine.StableCheckpoint, _self.Address, _self.StableOnly(),
             [], []);
-        for (int to = 0; to < _self.N; to++)
+        foreach (int to in _self.Others)
         {
-            if (to != _self.Address)
-            {
-                _self.Send(to, WordFor(to, view, message));
-            }
+            _self.Send(to, WordFor(to, view, message));
         }
     }
 
@@ -100,7 +97,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
 
     private (byte[] Usual, byte[] Other) Make(View view, byte[] message)
     {
-        BfsAssert.That(ViewChange.TryParse(message, _self.Config, out ViewChange honest));
+        ViewChange honest = _self.ParseViewChange(message);
         byte[] usual = _self.Seal((byte[])message.Clone());
         int primary = view.Primary(_self.N).Value;
         for (int to = 0; to < _self.N; to++)
@@ -111,7 +108,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
             }
         }
         ViewChangeFacts facts = ViewChangeFacts.From(honest);
-        ViewChangeEntry made = new(honest.StableCheckpoint + 1, _self.RandomDigest(), default);
+        ViewChangeEntry made = new(honest.StableCheckpoint + 1, _self.Random.NextDigest(), default);
         return (usual, _self.WriteViewChange(view, honest.StableCheckpoint, _self.Address, facts.Checkpoints, [],
             [made]));
     }

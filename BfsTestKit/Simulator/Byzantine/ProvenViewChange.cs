@@ -23,8 +23,8 @@ internal sealed class ProvenViewChange(FaultyReplica self)
         {
             c = stable.Value == 0
                 ? [] : [_checkpoints.TryGetValue(stable, out (ViewChangeEntry Entry, byte[] Certificate) known)
-                    && Sometimes()
-                ? known.Entry : new ViewChangeEntry(stable, self.RandomDigest(), default)];
+                    && self.Random.PerMille(800)
+                ? known.Entry : new ViewChangeEntry(stable, self.Random.NextDigest(), default)];
             foreach (ViewChangeEntry entry in c)
             {
                 certificates.AddRange(_checkpoints.TryGetValue(stable, out known) ? known.Certificate
@@ -60,8 +60,6 @@ internal sealed class ProvenViewChange(FaultyReplica self)
             _prepared[honest.Prepared(i)] = honest.PreparedCertificate(i, self.Format).ToArray();
         }
     }
-
-    private bool Sometimes() => self.Random.PerMille(800);
 
     private byte[] Forged(int bytes, IEnumerable<byte[]> others)
     {

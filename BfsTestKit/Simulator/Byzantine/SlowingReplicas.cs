@@ -7,28 +7,12 @@ namespace BfsSim.Byzantine;
 /// <summary>Floods its peers with retransmission requests, in addition to its engine's messages.</summary>
 internal sealed class Greedy : ISendStrategy
 {
-    private const int MillisecondMicros = 1_000;
-
-    private readonly FaultyReplica _self;
-    private readonly GreedyReplica _attack;
-    private long _milli;
-
     public Greedy(FaultyReplica self)
     {
-        _attack = new GreedyReplica(() => self.Engine, () => self.Pages, self.Config, self.Send,
+        var attack = new GreedyReplica(() => self.Engine, () => self.Pages, self.Config, self.Send,
             () => self.Engine.Keys.Refresh());
-        _self = self;
-        self.After(MillisecondMicros, Act);
+        self.EveryMilli(this, attack.Act);
     }
-
-    private void Act()
-    {
-        _self.Count(this);
-        _attack.Act(++_milli);
-        _self.After(MillisecondMicros, Act);
-    }
-
-    public void Send(int to, byte[] message, Action<byte[]> send) => send(message);
 }
 
 /// <summary>
@@ -99,6 +83,4 @@ internal sealed class ClockJumper : ISendStrategy
         long most = (self.Config.MaxClockSkewMillis - 100) * 1_000_000L;
         self.SetClockAhead(self.Random.Choose(0, most, -most, most / 2));
     });
-
-    public void Send(int to, byte[] message, Action<byte[]> send) => send(message);
 }

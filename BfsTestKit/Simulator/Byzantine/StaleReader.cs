@@ -14,7 +14,7 @@ internal sealed class StaleReader(FaultyReplica self, bool keepsCommits = false)
 {
     private const int Remembered = 256;
 
-    private readonly int _behind = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
+    private readonly int _behind = self.DrawOther();
     private readonly int _perMille = self.Random.Choose(500, 1000);
     private readonly Dictionary<(int Client, int Slot, ulong Timestamp), string> _asked = [];
     private readonly Queue<(int Client, int Slot, ulong Timestamp)> _order = new();

@@ -25,7 +25,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
     {
         MessageTag tag = FaultyReplica.TagOf(message);
         if (tag == MessageTag.ViewChange && ViewChange.TryParse(message, self.Config, out ViewChange honest)
-            && honest.Replica.Value == self.Address && Leads(honest.View))
+            && honest.Replica.Value == self.Address && self.Leads(honest.View))
         {
             Claim(honest.View);
             message = Said(self.Address);
@@ -45,7 +45,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
         {
             return;
         }
-        if (Leads(honest.View))
+        if (self.Leads(honest.View))
         {
             Claim(honest.View);
             _heard[from] = message;
@@ -53,14 +53,12 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
         }
         else if (_asBackup)
         {
-            int name = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
+            int name = self.DrawOther();
             self.Count(this);
             self.SendToOthers(self.WriteViewChange(honest.View, self.Engine.StableCheckpoint, name, self.StableOnly(),
                 [], []));
         }
     }
-
-    private bool Leads(View view) => view.Primary(self.N).Value == self.Address;
 
     /// <summary>Forges all replicas' VIEW-CHANGEs for a view. They must agree to support a decision.</summary>
     private void Claim(View view)
@@ -98,7 +96,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
         var named = new List<ViewChangeEntry>();
         foreach (byte[] message in told)
         {
-            BfsAssert.That(ViewChange.TryParse(message, self.Config, out ViewChange parsed));
+            ViewChange parsed = self.ParseViewChange(message);
             named.Add(new ViewChangeEntry(new SeqNum(parsed.Replica.Value), parsed.Identity, default));
             self.Send(victim, message);
             var ack = new byte[ViewChangeAck.SizeFor(self.Format)];
@@ -120,8 +118,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
         var s = new List<ViewChangeFacts>();
         for (int i = 0; i < self.Config.Quorum; i++)
         {
-            BfsAssert.That(ViewChange.TryParse(told[i < told.Count ? i : 0], self.Config, out ViewChange parsed));
-            s.Add(ViewChangeFacts.From(parsed));
+            s.Add(ViewChangeFacts.From(self.ParseViewChange(told[i < told.Count ? i : 0])));
         }
         return NewViewDecision.TryChooseCheckpoint(s, self.Config.F, out SeqNum checkpoint, out _)
             && checkpoint == _stable

@@ -59,7 +59,7 @@ internal sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
                 q.Clear();
                 break;
             case 2:
-                Replace(p, e => e with { Digest = self.RandomDigest() });
+                Replace(p, e => e with { Digest = self.Random.NextDigest() });
                 break;
             case 3:
                 Replace(p, e => e with { View = new View(Math.Max(view.Value - 1, 0)) });
@@ -69,19 +69,19 @@ internal sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
                 break;
             case 5:
                 // An invented batch, claimed as prepared and pre-prepared.
-                ViewChangeEntry made = new(stable + 1 + self.Random.Below(self.Config.LogSize), self.RandomDigest(),
-                    new View(self.Random.Below(view.Value)));
+                ViewChangeEntry made = new(stable + 1 + self.Random.Below(self.Config.LogSize),
+                    self.Random.NextDigest(), new View(self.Random.Below(view.Value)));
                 p.RemoveAll(e => e.Seq == made.Seq);
                 p.Add(made);
                 q.Add(made);
                 break;
             case 6:
-                Replace(c, e => e with { Digest = self.RandomDigest() });
+                Replace(c, e => e with { Digest = self.Random.NextDigest() });
                 break;
             case 7:
                 stable += self.Config.CheckpointPeriod * self.Random.Choose(1, 2, 1000);
                 c.Clear();
-                c.Add(new ViewChangeEntry(stable, self.RandomDigest(), default));
+                c.Add(new ViewChangeEntry(stable, self.Random.NextDigest(), default));
                 p.Clear();
                 q.Clear();
                 break;
@@ -119,12 +119,12 @@ internal sealed class FalseAcknowledger(FaultyReplica self) : ISendStrategy
         send(message);
     }
 
-    private ReplicaId Other() => new((self.Address + 1 + self.Random.Below(self.N - 1)) % self.N);
+    private ReplicaId Other() => new(self.DrawOther());
 
     private byte[] Ack(View view, ReplicaId subject)
     {
         var message = new byte[ViewChangeAck.SizeFor(self.Format)];
-        ViewChangeAck.Write(message, self.Format, view, new ReplicaId(self.Address), subject, self.RandomDigest());
+        ViewChangeAck.Write(message, self.Format, view, new ReplicaId(self.Address), subject, self.Random.NextDigest());
         return self.Seal(message);
     }
 }
@@ -162,20 +162,20 @@ internal sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
                 v.RemoveAt(self.Random.Below(v.Count));
                 break;
             case 1:
-                v[self.Random.Below(v.Count)] = v[0] with { Digest = self.RandomDigest() };
+                v[self.Random.Below(v.Count)] = v[0] with { Digest = self.Random.NextDigest() };
                 break;
             case 2 when x.Count > 0:
                 int at = self.Random.Below(x.Count);
-                x[at] = x[at] with { Digest = self.Random.PerMille(500) ? default : self.RandomDigest() };
+                x[at] = x[at] with { Digest = self.Random.PerMille(500) ? default : self.Random.NextDigest() };
                 break;
             case 3 when x.Count > 0:
                 x.RemoveAt(x.Count - 1);
                 break;
             case 4 when x.Count < self.Config.LogSize:
-                x.Add(new ViewChangeEntry(checkpoint + 1 + x.Count, self.RandomDigest(), default));
+                x.Add(new ViewChangeEntry(checkpoint + 1 + x.Count, self.Random.NextDigest(), default));
                 break;
             case 5:
-                state = self.RandomDigest();
+                state = self.Random.NextDigest();
                 break;
             default:
                 checkpoint += self.Config.CheckpointPeriod;
@@ -222,9 +222,7 @@ internal sealed class Deserter : ISendStrategy
     private void Desert()
     {
         var view = new View(_self.Engine.View.Value + _self.Random.Choose(1, 1, 2, 4, 1_000_000));
-        List<ViewChangeEntry> c = _self.Engine.StateIsWhole
-            ? [new ViewChangeEntry(_self.Engine.StableCheckpoint, _self.Engine.StableDigest, default)] : [];
-        byte[] message = _self.ViewChanges.Write(view, _self.Engine.StableCheckpoint, new ReplicaId(_self.Address), c,
+        byte[] message = _self.WriteViewChange(view, _self.Engine.StableCheckpoint, _self.Address, _self.StableOnly(),
             [], []);
         _self.Count(this);
         _self.SendToOthers(message);

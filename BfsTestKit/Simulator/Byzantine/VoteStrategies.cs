@@ -16,8 +16,7 @@ internal sealed class PartialAuthenticator(FaultyReplica self) : ISendStrategy
             && FaultyReplica.AuthenticatedBytes(FaultyReplica.TagOf(message)) > 0)
         {
             message = (byte[])message.Clone();
-            // In BFT-PK it is one signature for all: wrong as it is sent to this one.
-            message[message.Length - (self.Format.Signed ? 1 : (self.N - to) * MessageHeader.TagBytes)] ^= 1;
+            self.Spoil(message, to);
             self.Count(this);
         }
         send(message);
@@ -38,7 +37,7 @@ internal sealed class WrongDigests(FaultyReplica self) : ISendStrategy
                 or MessageTag.Committed
             && self.Random.PerMille(_perMille))
         {
-            Digest wrong = self.Random.Below(3) switch { 0 => default, 1 => _last, _ => self.RandomDigest() };
+            Digest wrong = self.Random.Below(3) switch { 0 => default, 1 => _last, _ => self.Random.NextDigest() };
             _last = Digest.Read(message.AsSpan(24));
             message = Batch.WithDigest(self, (byte[])message.Clone(), wrong);
             self.Count(this);
@@ -50,36 +49,28 @@ internal sealed class WrongDigests(FaultyReplica self) : ISendStrategy
 /// <summary>Claims false commits and unreached checkpoints, to lure others ahead.</summary>
 internal sealed class FalseProphet : ISendStrategy
 {
-    private readonly FaultyReplica _self;
+    public FalseProphet(FaultyReplica self) => self.Repeatedly(100_000, () => Lie(self));
 
-    public FalseProphet(FaultyReplica self)
+    private void Lie(FaultyReplica self)
     {
-        _self = self;
-        self.Repeatedly(100_000, Lie);
-    }
-
-    public void Send(int to, byte[] message, Action<byte[]> send) => send(message);
-
-    private void Lie()
-    {
-        SeqNum next = _self.Engine.LastCommitted + 1 + _self.Random.Below(_self.Config.LogSize);
-        var self = new ReplicaId(_self.Address);
+        SeqNum next = self.Engine.LastCommitted + 1 + self.Random.Below(self.Config.LogSize);
+        var id = new ReplicaId(self.Address);
         byte[] message;
-        if (_self.Random.PerMille(500))
+        if (self.Random.PerMille(500))
         {
-            message = new byte[Vote.SizeFor(_self.Format)];
-            Vote.Write(message, MessageTag.Committed, _self.Format, _self.Engine.View, next, _self.RandomDigest(),
-                self);
+            message = new byte[Vote.SizeFor(self.Format)];
+            Vote.Write(message, MessageTag.Committed, self.Format, self.Engine.View, next, self.Random.NextDigest(),
+                id);
         }
         else
         {
-            long period = _self.Config.CheckpointPeriod;
-            var seq = new SeqNum((next.Value / period * period) + (period * _self.Random.Choose(1, 2, 1000)));
-            message = new byte[Checkpoint.SizeFor(_self.Format)];
-            Checkpoint.Write(message, _self.Format, seq, _self.RandomDigest(), self);
+            long period = self.Config.CheckpointPeriod;
+            var seq = new SeqNum((next.Value / period * period) + (period * self.Random.Choose(1, 2, 1000)));
+            message = new byte[Checkpoint.SizeFor(self.Format)];
+            Checkpoint.Write(message, self.Format, seq, self.Random.NextDigest(), id);
         }
-        _self.Count(this);
-        _self.SendToOthers(_self.Seal(message));
+        self.Count(this);
+        self.SendToOthers(self.Seal(message));
     }
 }
 
@@ -103,7 +94,7 @@ internal sealed class ReplyLiar(FaultyReplica self) : ISendStrategy
         {
             result[self.Random.Below(result.Length)]++;
         }
-        Digest digest = reply.HasResult ? ContentDigest.Of(result) : self.RandomDigest();
+        Digest digest = reply.HasResult ? ContentDigest.Of(result) : self.Random.NextDigest();
         ReplyFlags flags = self.Random.PerMille(100) ? reply.Flags ^ ReplyFlags.Tentative : reply.Flags;
         View view = self.Random.PerMille(300) ? new View(self.Random.Below(long.MaxValue)) : reply.View;
         var changed = new byte[Reply.HeaderBytes + result.Length + self.Format.ReplyProofBytes];

@@ -12,48 +12,31 @@ namespace BfsSim.Checkers;
 /// a state transfer or rollback. Checkpoints of committed states are equal. The clients' histories, not this class,
 /// check the batches' contents. In a crash-only cluster a batch counts as prepared where it is accepted.
 /// </summary>
-internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
+internal sealed class AgreementChecker(ClusterConfig config) : IReplicaObserver, IRestartObserver
 {
-    private readonly int _checkpointPeriod;
-    private readonly int _maxFaulty;
+    private readonly int _checkpointPeriod = config.CheckpointPeriod;
+    private readonly int _maxFaulty = config.F;
 
     /// <summary>A crash-only view drops whatever follows a gap, so only an execution locks a batch in.</summary>
-    private readonly bool _quorumLocksIn;
-    private readonly bool[] _faulty;
-    private readonly SeqNum[] _executed;
-    private readonly (SeqNum Seq, Digest Batch)[] _lastExecuted;
-    private readonly SeqNum[] _committed;
-    private readonly SeqNum[] _stable;
-    private readonly (SeqNum Seq, Digest Batch, View View)[] _lastPrepared;
+    private readonly bool _quorumLocksIn = config.Tolerates == FaultModel.Byzantine;
+    private readonly bool[] _faulty = new bool[config.N];
+    private readonly SeqNum[] _executed = new SeqNum[config.N];
+    private readonly (SeqNum Seq, Digest Batch)[] _lastExecuted = new (SeqNum, Digest)[config.N];
+    private readonly SeqNum[] _committed = new SeqNum[config.N];
+    private readonly SeqNum[] _stable = new SeqNum[config.N];
+    private readonly (SeqNum Seq, Digest Batch, View View)[] _lastPrepared = new (SeqNum, Digest, View)[config.N];
     private readonly Dictionary<SeqNum, Digest> _batches = [];
     private readonly Dictionary<(View, SeqNum), Digest> _prepared = [];
     private readonly Dictionary<SeqNum, SortedDictionary<long, ulong>> _preparedAt = [];
     private readonly Dictionary<(View, SeqNum), Digest> _tentative = [];
     private readonly Dictionary<SeqNum, Digest> _checkpoints = [];
-    private readonly Dictionary<SeqNum, Digest>[] _ownCheckpoints;
+    private readonly Dictionary<SeqNum, Digest>[] _ownCheckpoints =
+        [.. config.Replicas.Select(_ => new Dictionary<SeqNum, Digest>())];
 
     /// <summary>
     /// Batches that had prepared at f+1 replicas before a power failure, and may or may not have survived.
     /// </summary>
     private readonly HashSet<(SeqNum, Digest)> _mayHaveSurvived = [];
-
-    public AgreementChecker(ClusterConfig config)
-    {
-        int replicas = config.N;
-        (_checkpointPeriod, _maxFaulty) = (config.CheckpointPeriod, config.F);
-        _quorumLocksIn = config.Tolerates == FaultModel.Byzantine;
-        _faulty = new bool[replicas];
-        _executed = new SeqNum[replicas];
-        _lastExecuted = new (SeqNum, Digest)[replicas];
-        _committed = new SeqNum[replicas];
-        _stable = new SeqNum[replicas];
-        _lastPrepared = new (SeqNum, Digest, View)[replicas];
-        _ownCheckpoints = new Dictionary<SeqNum, Digest>[replicas];
-        for (int i = 0; i < replicas; i++)
-        {
-            _ownCheckpoints[i] = [];
-        }
-    }
 
     /// <summary>Batches executed before they had committed.</summary>
     public long TentativeExecutions { get; private set; }

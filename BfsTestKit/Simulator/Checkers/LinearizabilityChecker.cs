@@ -1,3 +1,5 @@
+using System.Numerics;
+
 namespace BfsSim.Checkers;
 
 /// <summary>The sequential specification of a service. States are immutable and compared by value.</summary>
@@ -30,17 +32,8 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
     private const int MaxConfigurations = 2_000_000;
 
     /// <summary>The first object whose history has no such order, or null.</summary>
-    public string? FirstViolation(IEnumerable<HistoryEntry> history)
-    {
-        foreach (IGrouping<string, HistoryEntry> group in history.GroupBy(e => model.ObjectOf(e.Operation)))
-        {
-            if (!IsLinearizable([.. group]))
-            {
-                return group.Key;
-            }
-        }
-        return null;
-    }
+    public string? FirstViolation(IEnumerable<HistoryEntry> history) =>
+        history.GroupBy(e => model.ObjectOf(e.Operation)).FirstOrDefault(group => !IsLinearizable([.. group]))?.Key;
 
     private bool IsLinearizable(HistoryEntry[] entries)
     {
@@ -65,17 +58,18 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
         private readonly ISequentialModel _model;
         private readonly HistoryEntry[] _entries;
         private readonly Node _head;
-        private readonly HashSet<Configuration> _seen = [];
+        private readonly HashSet<(BigInteger Done, string State)> _seen = [];
         private readonly Dictionary<string, bool> _seenStates = [];
         private readonly Stack<(Node Call, string State, bool Fixed)> _chosen = new();
-        private readonly ulong[] _done;
+
+        /// <summary>One bit for each chosen operation.</summary>
+        private BigInteger _done;
         private string _state;
         private Node? _next;
 
         public Search(ISequentialModel model, HistoryEntry[] entries)
         {
             (_model, _entries, _state) = (model, entries, model.InitialState);
-            _done = new ulong[(entries.Length + 63) / 64];
             _head = BuildList(entries);
             _next = _head.Next;
             Outstanding = entries.Count(e => e.Result is not null);
@@ -116,9 +110,7 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
                 {
                     continue;
                 }
-                var done = (ulong[])_done.Clone();
-                done[_next.Operation >> 6] |= 1UL << _next.Operation;
-                if (_seen.Add(new Configuration(done, state)))
+                if (_seen.Add((_done | (BigInteger.One << _next.Operation), state)))
                 {
                     SimulationException.Require(_seen.Count <= MaxConfigurations,
                         "the linearizability checker gave up");
@@ -146,7 +138,7 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
             {
                 _state = last.State;
                 last.Call.Restore();
-                _done[last.Call.Operation >> 6] &= ~(1UL << last.Call.Operation);
+                _done &= ~(BigInteger.One << last.Call.Operation);
                 Outstanding += last.Call.Pending ? 0 : 1;
                 if (!last.Fixed)
                 {
@@ -162,7 +154,7 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
             _chosen.Push((node, _state, isFixed));
             _state = state;
             node.Remove();
-            _done[node.Operation >> 6] |= 1UL << node.Operation;
+            _done |= BigInteger.One << node.Operation;
             Outstanding -= node.Pending ? 0 : 1;
             _next = _head.Next;
         }
@@ -220,42 +212,13 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
         private void Unlink()
         {
             Previous!.Next = Next;
-            if (Next is not null)
-            {
-                Next.Previous = Previous;
-            }
+            Next?.Previous = Previous;
         }
 
         private void Link()
         {
             Previous!.Next = this;
-            if (Next is not null)
-            {
-                Next.Previous = this;
-            }
-        }
-    }
-
-    /// <summary>Which operations have taken place, and the state they led to.</summary>
-    private readonly struct Configuration(ulong[] done, string state) : IEquatable<Configuration>
-    {
-        private readonly ulong[] _done = done;
-        private readonly string _state = state;
-
-        public bool Equals(Configuration other) =>
-            _done.AsSpan().SequenceEqual(other._done) && string.Equals(_state, other._state, StringComparison.Ordinal);
-
-        public override bool Equals(object? obj) => obj is Configuration other && Equals(other);
-
-        public override int GetHashCode()
-        {
-            var hash = new HashCode();
-            foreach (ulong word in _done)
-            {
-                hash.Add(word);
-            }
-            hash.Add(_state, StringComparer.Ordinal);
-            return hash.ToHashCode();
+            Next?.Previous = this;
         }
     }
 }

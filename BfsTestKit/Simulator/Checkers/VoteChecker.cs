@@ -2,6 +2,7 @@ using System.Numerics;
 using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Replication;
 
 namespace BfsSim.Checkers;
 
@@ -64,8 +65,6 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
             case MessageTag.ViewChange when ViewChange.TryParse(message, config, out ViewChange viewChange):
                 CheckViewChange(id, viewChange);
                 break;
-            default:
-                break;
         }
     }
 
@@ -114,19 +113,20 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
             return;
         }
         _left[id.Value] = message.View;
+        var facts = ViewChangeFacts.From(message);
         for (SeqNum seq = message.StableCheckpoint.Next; seq <= message.StableCheckpoint + config.LogSize;
             seq = seq.Next)
         {
             if (LastVote(id, _binding, seq, message.View) is { } prepared)
             {
                 SimulationException.Require(
-                    HasPrepared(message, seq, prepared) || IsSuperseded(id, seq, prepared, message.View),
+                    Names(facts.Prepared, seq, prepared) || IsSuperseded(id, seq, prepared, message.View),
                     $"{id} leaves for {message.View} and does not say that {seq} prepared in {prepared}");
             }
             if (!_format.Signed && _binding == MessageTag.Commit
                 && LastVote(id, MessageTag.Prepare, seq, message.View) is { } prePrepared)
             {
-                SimulationException.Require(HasPrePrepared(message, seq, prePrepared),
+                SimulationException.Require(Names(facts.PrePrepared, seq, prePrepared),
                     $"{id} leaves for {message.View} and does not say that {seq} pre-prepared in {prePrepared}");
             }
         }
@@ -154,29 +154,8 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
     private HashSet<View> ViewsWithVotes(SeqNum seq) =>
         CollectionsMarshal.GetValueRefOrAddDefault(_viewsWithVotes, seq, out _) ??= [];
 
-    private static bool HasPrepared(in ViewChange message, SeqNum seq, View view)
-    {
-        for (int i = 0; i < message.PreparedCount; i++)
-        {
-            if (message.Prepared(i) is { } p && p.Seq == seq && p.View >= view)
-            {
-                return true;
-            }
-        }
-        return false;
-    }
-
-    private static bool HasPrePrepared(in ViewChange message, SeqNum seq, View view)
-    {
-        for (int i = 0; i < message.PrePreparedCount; i++)
-        {
-            if (message.PrePrepared(i) is { } q && q.Seq == seq && q.View >= view)
-            {
-                return true;
-            }
-        }
-        return false;
-    }
+    private static bool Names(IEnumerable<ViewChangeEntry> entries, SeqNum seq, View view) =>
+        entries.Any(entry => entry.Seq == seq && entry.View >= view);
 
     private void NoteNewView(int replica, byte[] message)
     {

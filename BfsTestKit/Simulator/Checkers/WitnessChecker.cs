@@ -1,5 +1,4 @@
 using BfsCore;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Checkers;
 
@@ -93,7 +92,8 @@ internal sealed class WitnessChecker
     {
         foreach (HistoryEntry read in reads)
         {
-            if (executed < Earliest(read) || executed > Latest(read))
+            (long earliest, long latest) = Window(read);
+            if (executed < earliest || executed > latest)
             {
                 continue;
             }
@@ -115,10 +115,6 @@ internal sealed class WitnessChecker
     }
 
     private readonly Dictionary<HistoryEntry, (long Earliest, long Latest)> _windows = [];
-
-    private long Earliest(HistoryEntry read) => Window(read).Earliest;
-
-    private long Latest(HistoryEntry read) => Window(read).Latest;
 
     /// <summary>The range of positions that preceding and following ordered operations leave for a read.</summary>
     private (long Earliest, long Latest) Window(HistoryEntry read)

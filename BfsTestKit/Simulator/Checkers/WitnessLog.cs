@@ -1,6 +1,5 @@
 using BfsCore;
-using BfsCore.State;
-using ExecutionContext = BfsCore.ExecutionContext;
+using BfsSim.Services;
 
 namespace BfsSim.Checkers;
 
@@ -32,42 +31,26 @@ internal sealed class WitnessLog
     /// </summary>
     public List<WitnessedOperation> Order => [.. _batches.Values.SelectMany(batch => batch)];
 
-    private static bool Same(List<WitnessedOperation> a, List<WitnessedOperation> b)
-    {
-        bool same = a.Count == b.Count;
-        for (int i = 0; same && i < a.Count; i++)
-        {
-            same = a[i].Client == b[i].Client && a[i].SpaceLimit == b[i].SpaceLimit
-                && a[i].Version == b[i].Version
-                && a[i].Operation.AsSpan().SequenceEqual(b[i].Operation);
-        }
-        return same;
-    }
+    private static bool Same(List<WitnessedOperation> a, List<WitnessedOperation> b) =>
+        a.Count == b.Count && a.Zip(b).All(pair => Same(pair.First, pair.Second));
+
+    private static bool Same(WitnessedOperation a, WitnessedOperation b) => a.Client == b.Client
+        && a.SpaceLimit == b.SpaceLimit && a.Version == b.Version && a.Operation.AsSpan().SequenceEqual(b.Operation);
 }
 
 /// <summary>A service whose ordered executions are written down.</summary>
-internal sealed class WitnessedService(IService inner, WitnessLog log, int replica) : IService
+internal sealed class WitnessedService(IService inner, WitnessLog log, int replica) : ServiceDecorator(inner)
 {
     private List<WitnessedOperation> _batch = [];
 
-    public void Open(StateRegion state) => inner.Open(state);
-
     /// <summary>The last execution was rolled back, or superseded by a state transfer.</summary>
-    public void StateReplaced()
+    public override void StateReplaced()
     {
         _batch = [];
-        inner.StateReplaced();
+        base.StateReplaced();
     }
 
-    public long? SpaceUsed => inner.SpaceUsed;
-
-    int IService.MaxOperationBytes => inner.MaxOperationBytes;
-
-    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
-
-    public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);
-
-    public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
+    public override int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         if (!context.ReadOnly)
         {
@@ -78,7 +61,7 @@ internal sealed class WitnessedService(IService inner, WitnessLog log, int repli
             _batch.Add(new WitnessedOperation(context.Client, context.TimeNanos, operation.ToArray(),
                 context.SpaceLimit, context.Version, context.ClockNanos, context.ElapsedNanos));
         }
-        return inner.Execute(context, operation, result);
+        return base.Execute(context, operation, result);
     }
 
     /// <summary>The last executed batch has committed.</summary>

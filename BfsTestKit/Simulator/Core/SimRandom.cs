@@ -51,6 +51,13 @@ internal sealed class SimRandom : IEntropy
 
     public T Choose<T>(params ReadOnlySpan<T> choices) => choices[Below(choices.Length)];
 
+    public Digest NextDigest()
+    {
+        Span<byte> bytes = stackalloc byte[Digest.SizeBytes];
+        Fill(bytes);
+        return Digest.Read(bytes);
+    }
+
     public void Fill(Span<byte> bytes)
     {
         while (bytes.Length >= sizeof(ulong))

@@ -4,12 +4,8 @@ using System.Runtime.CompilerServices;
 namespace BfsSim;
 
 /// <summary>Something that must never happen did: safety, liveness, bounds, or the simulation itself.</summary>
-internal class SimulationException : Exception
+internal class SimulationException(string message, Exception? inner = null) : Exception(message, inner)
 {
-    public SimulationException() { }
-    public SimulationException(string message) : base(message) { }
-    public SimulationException(string message, Exception inner) : base(message, inner) { }
-
     public static void Require([DoesNotReturnIf(false)] bool condition, string message)
     {
         if (!condition)

@@ -47,10 +47,7 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
         }
         byte[] message = new byte[MemberMessage.MaxBytes];
         int size = MemberMessage.Write(message, null, 0, default, change.Bytes.Span);
-        foreach (ReplicaNode other in replicas.Where(r => r != node))
-        {
-            network.Carry(node.Address, other.Address, message[..size]);
-        }
+        network.CarryToReplicas(node.Address, message[..size]);
         events.After(AskAgainMicros, () => Insist(node, change, started));
     }
 }

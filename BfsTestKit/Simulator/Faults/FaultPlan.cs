@@ -36,30 +36,12 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
             agreement.MarkFaulty(new ReplicaId(0));
             network.SetStrategy(0, new Staller(LiarAt(0), plan, ServiceLevelChecker.AttackBeginsMicros));
         }
-        for (int i = 0; i < options.Outages; i++)
-        {
-            DrawOutage();
-        }
-        for (int i = 0; i < options.Partitions; i++)
-        {
-            DrawPartition();
-        }
-        for (int i = 0; i < options.OneWayCuts; i++)
-        {
-            DrawOneWayCut();
-        }
-        for (int i = 0; i < options.Restarts; i++)
-        {
-            DrawRestart();
-        }
-        for (int i = 0; i < options.Recoveries; i++)
-        {
-            DrawRecovery();
-        }
-        for (int i = 0; i < options.PowerFailures; i++)
-        {
-            DrawPowerFailure();
-        }
+        Repeat(options.Outages, DrawOutage);
+        Repeat(options.Partitions, DrawPartition);
+        Repeat(options.OneWayCuts, DrawOneWayCut);
+        Repeat(options.Restarts, DrawRestart);
+        Repeat(options.Recoveries, DrawRecovery);
+        Repeat(options.PowerFailures, DrawPowerFailure);
         if (options.Intrusions > 0)
         {
             _intruder = new Intruder(config, random.Fork(), events, network, replicas, agreement, tally, LiarAt,
@@ -80,6 +62,14 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
             {
                 replica.Restart();
             }
+        }
+    }
+
+    private static void Repeat(int times, Action draw)
+    {
+        for (int i = 0; i < times; i++)
+        {
+            draw();
         }
     }
 
@@ -166,18 +156,12 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
 
     private void Split(int replica)
     {
-        ReplicaNode copy = replicas[replica].Twin(events, options);
+        ReplicaNode copy = replicas[replica].Twin();
         _copies.Add(copy);
         network.SetTwins(replica, new Twins(replicas[replica], copy, events, random.Fork()).For);
     }
 
-    public void Dispose()
-    {
-        foreach (ReplicaNode copy in _copies)
-        {
-            copy.Dispose();
-        }
-    }
+    public void Dispose() => _copies.ForEach(copy => copy.Dispose());
 
     private FaultyReplica LiarAt(int replica) => new(replicas[replica], config, events, random.Fork(), tally,
         (to, message) => network.Carry(replica, to, message));

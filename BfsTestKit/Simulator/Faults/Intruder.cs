@@ -118,8 +118,6 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
                 tally.Add("intrusion: image changed");
                 node.Disk.Corrupt(random);
                 break;
-            default:
-                break;
         }
     }
 
@@ -148,14 +146,7 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
         {
             return;
         }
-        byte[] message = DrawForgery(node, stolen);
-        for (int to = 0; to < config.N; to++)
-        {
-            if (to != node.Address)
-            {
-                network.Carry(node.Address, to, (byte[])message.Clone());
-            }
-        }
+        network.CarryToReplicas(node.Address, DrawForgery(node, stolen));
         tally.Add("forged messages");
         events.After(1 + random.Below(LongestBetweenForgeriesMicros), () => Forge(node, stolen));
     }
@@ -169,13 +160,13 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
         byte[] buffer = new byte[4096];
         (int size, int header) = random.Below(5) switch
         {
-            0 => (Vote.Write(buffer, MessageTag.Prepare, config.Format, view, seq, RandomDigest(), self),
+            0 => (Vote.Write(buffer, MessageTag.Prepare, config.Format, view, seq, random.NextDigest(), self),
                 Vote.HeaderBytes),
-            1 => (Vote.Write(buffer, MessageTag.Commit, config.Format, view, seq, RandomDigest(), self),
+            1 => (Vote.Write(buffer, MessageTag.Commit, config.Format, view, seq, random.NextDigest(), self),
                 Vote.HeaderBytes),
-            2 => (Vote.Write(buffer, MessageTag.Committed, config.Format, view, seq, RandomDigest(), self),
+            2 => (Vote.Write(buffer, MessageTag.Committed, config.Format, view, seq, random.NextDigest(), self),
                 Vote.HeaderBytes),
-            3 => (Checkpoint.Write(buffer, config.Format, NextCheckpoint(seq), RandomDigest(), self),
+            3 => (Checkpoint.Write(buffer, config.Format, NextCheckpoint(seq), random.NextDigest(), self),
                 Checkpoint.HeaderBytes),
             _ => (ViewChange.SizeFor(0, 0, 0, config.Format), ViewChange.HeaderBytes),
         };
@@ -191,11 +182,4 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
 
     private SeqNum NextCheckpoint(SeqNum seq) =>
         new(((seq.Value / config.CheckpointPeriod) + 1) * config.CheckpointPeriod);
-
-    private Digest RandomDigest()
-    {
-        Span<byte> bytes = stackalloc byte[Digest.SizeBytes];
-        ((IEntropy)random).Fill(bytes);
-        return Digest.Read(bytes);
-    }
 }

@@ -12,7 +12,7 @@ internal interface ISendStrategy
     /// <param name="to">The destination's address.</param>
     /// <param name="message">Shared with other destinations: copy it to change it.</param>
     /// <param name="send">Sends a message to that destination; may be called any number of times.</param>
-    void Send(int to, byte[] message, Action<byte[]> send);
+    void Send(int to, byte[] message, Action<byte[]> send) => send(message);
 }
 
 /// <summary>A strategy that also sees incoming messages, before the engine does.</summary>

@@ -6,28 +6,19 @@ namespace BfsSim.Nodes;
 /// <summary>
 /// A process with an inbox, its own clock, and an event loop that, like the real one, handles all input and then ticks.
 /// </summary>
-internal abstract class SimNode
+internal abstract class SimNode(int address, EventQueue events, SimRandom random, int clockSkewMillis)
 {
     private const int LongestWakeUpMicros = 60;
     public const long WallStartNanos = 1_700_000_000_000_000_000;
 
-    private readonly EventQueue _events;
-    private readonly SimRandom _random;
     private readonly Queue<(int From, byte[] Message)> _inbox = new();
-    private readonly long _monotonicStart;
-    private readonly long _wallSkewNanos;
+    private readonly long _monotonicStart = random.Below(1L << 40);
+    private readonly long _wallSkewNanos = (random.Below((2L * clockSkewMillis) + 1) - clockSkewMillis) * 1_000_000;
     private bool _wakeUpScheduled;
     private byte[]? _withheld;
     private long _timerMicros = long.MaxValue;
 
-    protected SimNode(int address, EventQueue events, SimRandom random, int clockSkewMillis)
-    {
-        (Address, _events, _random) = (address, events, random);
-        _monotonicStart = random.Below(1L << 40);
-        _wallSkewNanos = (random.Below((2L * clockSkewMillis) + 1) - clockSkewMillis) * 1_000_000;
-    }
-
-    public int Address { get; }
+    public int Address { get; } = address;
 
     /// <summary>A crashed node neither receives nor sends.</summary>
     public bool Crashed { get; private set; }
@@ -35,8 +26,8 @@ internal abstract class SimNode
     /// <summary>The offset of a faulty node's wall clock.</summary>
     public long AheadNanos { get; set; }
 
-    protected Instant Now => new(_monotonicStart + _events.NowMicros,
-        WallStartNanos + _wallSkewNanos + AheadNanos + (_events.NowMicros * 1000));
+    protected Instant Now => new(_monotonicStart + events.NowMicros,
+        WallStartNanos + _wallSkewNanos + AheadNanos + (events.NowMicros * 1000));
 
     protected abstract void Step(byte[] message, SourceAddress source);
 
@@ -77,7 +68,7 @@ internal abstract class SimNode
         if (!_wakeUpScheduled)
         {
             _wakeUpScheduled = true;
-            _events.After(_random.Below(LongestWakeUpMicros), WakeUp);
+            events.After(random.Below(LongestWakeUpMicros), WakeUp);
         }
     }
 
@@ -105,11 +96,11 @@ internal abstract class SimNode
             return;
         }
         // A deadline that has passed already is for the next round of the loop.
-        long at = Math.Max(deadline - _monotonicStart, _events.NowMicros + 1);
+        long at = Math.Max(deadline - _monotonicStart, events.NowMicros + 1);
         if (at != _timerMicros)
         {
             _timerMicros = at;
-            _events.After(at - _events.NowMicros, () => OnTimer(at));
+            events.After(at - events.NowMicros, () => OnTimer(at));
         }
     }
 

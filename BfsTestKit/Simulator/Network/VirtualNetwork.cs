@@ -170,6 +170,15 @@ internal sealed class VirtualNetwork
         }
     }
 
+    /// <summary>The same to every replica but the sender.</summary>
+    public void CarryToReplicas(int from, byte[] message)
+    {
+        foreach (int to in Enumerable.Range(0, _options.Replicas).Where(to => to != from))
+        {
+            Carry(from, to, message);
+        }
+    }
+
     private long Delay()
     {
         if (Healed)

@@ -9,5 +9,7 @@ internal interface IWorkload
     /// <returns>The operation, and whether the client asks for the read-only optimisation.</returns>
     (byte[] Operation, bool ReadOnly) Next();
 
-    void Completed(byte[] operation, ReadOnlySpan<byte> result);
+    void Completed(byte[] operation, ReadOnlySpan<byte> result)
+    {
+    }
 }

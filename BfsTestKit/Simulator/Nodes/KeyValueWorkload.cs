@@ -31,11 +31,6 @@ internal sealed class KeyValueWorkload(SimOptions options, SimRandom random, str
         return ([kind, (byte)key.Length, .. key, .. value], random.PerMille(options.MaxMeanMicros > 0 ? 0 : 10));
     }
 
-    public void Completed(byte[] operation, ReadOnlySpan<byte> result)
-    {
-        // Later operations do not depend on results.
-    }
-
     private int ValueBytes()
     {
         if (!random.PerMille(options.LargeValuesPerMille))

@@ -25,7 +25,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     private readonly VirtualNetwork _network;
     private readonly Func<IKeyExchange> _newKeys;
     private readonly Func<IService> _service;
-    private readonly IReplicaObserver _observer;
+    private readonly IReplicaObserver? _observer;
 
     /// <summary>The period of the host's one-second timer; often shorter, because runs are short.</summary>
     private readonly int _timerMicros;
@@ -41,7 +41,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     private bool _readsOldLog;
 
     public ReplicaNode(int address, ClusterConfig config, EventQueue events, SimRandom random, SimOptions options,
-        VirtualNetwork network, Func<IKeyExchange> keys, Func<IService> service, IReplicaObserver observer)
+        VirtualNetwork network, Func<IKeyExchange> keys, Func<IService> service, IReplicaObserver? observer)
         : base(address, events, random, options.ClockSkewMillis)
     {
         (_config, _events, _random, _options) = (config, events, random.Fork(), options);
@@ -92,8 +92,8 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     private bool MustBeIntact => _options.Intrusions == 0 && !Disk.WasTamperedWith;
 
     /// <summary>Another process with the same identity, in which nothing has happened yet.</summary>
-    public ReplicaNode Twin(EventQueue events, SimOptions options) =>
-        new(Address, _config, events, _random.Fork(), options, _network, () => _keys, _service, _observer)
+    public ReplicaNode Twin() =>
+        new(Address, _config, _events, _random.Fork(), _options, _network, () => _keys, _service, _observer)
         {
             Speaks = Speaks,
         };
@@ -119,10 +119,8 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     /// </summary>
     /// <param name="recover">Its monitor starts it, to recover (§4.3.2).</param>
     /// <param name="votesAnyway">See <see cref="Replica.VoteAnyway"/>.</param>
-    public void Restart(bool recover = false, bool votesAnyway = false) =>
-        Restart(recover, votesAnyway, isRetry: false);
-
-    private void Restart(bool recover, bool votesAnyway, bool isRetry)
+    /// <param name="isRetry">Damaged digests have aborted the previous start.</param>
+    public void Restart(bool recover = false, bool votesAnyway = false, bool isRetry = false)
     {
         SimulationException.Require(Crashed, "a replica was started twice");
         _process = Disk.StartProcess(() => !Crashed);

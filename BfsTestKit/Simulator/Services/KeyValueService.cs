@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using BfsCore;
 using BfsCore.State;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Services;
 

@@ -1,6 +1,4 @@
 using BfsCore;
-using BfsCore.State;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Services;
 
@@ -10,25 +8,14 @@ namespace BfsSim.Services;
 /// <param name="latestNanos">Where the clock of a correct replica may be at most, with the skew that backups
 /// tolerate.</param>
 /// <param name="executed">Receives the time of each execution.</param>
-internal sealed class TimedService(IService inner, Func<long> latestNanos, Action<long> executed) : IService
+internal sealed class TimedService(IService inner, Func<long> latestNanos, Action<long> executed)
+    : ServiceDecorator(inner)
 {
-    public void Open(StateRegion state) => inner.Open(state);
-
-    public void StateReplaced() => inner.StateReplaced();
-
-    public long? SpaceUsed => inner.SpaceUsed;
-
-    int IService.MaxOperationBytes => inner.MaxOperationBytes;
-
-    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
-
-    public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);
-
-    public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
+    public override int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         SimulationException.Require(context.TimeNanos <= latestNanos(),
             $"an operation is executed at {context.TimeNanos} ns, later than any correct clock allows");
         executed(context.TimeNanos);
-        return inner.Execute(context, operation, result);
+        return base.Execute(context, operation, result);
     }
 }

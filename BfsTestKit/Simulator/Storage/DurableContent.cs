@@ -156,8 +156,6 @@ internal sealed class DurableContent(SimFileSystem disk)
                 case VoteRecordKind.Blank or VoteRecordKind.Voting or VoteRecordKind.ColdRestart:
                     IsBlank = record.Kind == VoteRecordKind.Blank;
                     break;
-                default:
-                    break;
             }
         }
     }

@@ -3,12 +3,7 @@ using BfsCore.Hosting.Storage;
 namespace BfsSim.Storage;
 
 /// <summary>Unwinds a simulated process that is killed between two operations on its disk.</summary>
-internal sealed class ProcessKilledException : Exception
-{
-    public ProcessKilledException() { }
-    public ProcessKilledException(string message) : base(message) { }
-    public ProcessKilledException(string message, Exception inner) : base(message, inner) { }
-}
+internal sealed class ProcessKilledException : Exception;
 
 /// <summary>
 /// The operating system as one process sees it. Background work runs later in virtual time, on the simulation's only

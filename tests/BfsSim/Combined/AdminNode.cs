@@ -79,7 +79,8 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
     public void Send(MemberChange change)
     {
         byte[] message = new byte[MemberMessage.MaxExtendedBytes];
-        SendToAll(message[..MemberMessage.Write(message, null, 0, default, change.Bytes.Span)]);
+        int size = MemberMessage.Write(message, null, 0, default, change.Bytes.Span);
+        world.Network.CarryToReplicas(Address, message[..size]);
     }
 
     public void CheckInForce(Machine machine) => SimulationException.Require(
@@ -105,7 +106,7 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         {
             byte[] query = new byte[MemberQuery.SizeBytes];
             MemberQuery.Write(query, change.Digest);
-            SendToAll(query);
+            world.Network.CarryToReplicas(Address, query);
             _queryMicros = now.MonotonicMicros + _intervalMicros;
             _intervalMicros = Math.Min(2 * _intervalMicros, ResendMicros);
         }
@@ -152,14 +153,6 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         if (batches.Count > 0)
         {
             world.Disks.Acknowledged($"member change {change.Number}", batches);
-        }
-    }
-
-    private void SendToAll(byte[] message)
-    {
-        for (int to = 0; to < world.Config.N; to++)
-        {
-            world.Network.Carry(Address, to, message);
         }
     }
 }

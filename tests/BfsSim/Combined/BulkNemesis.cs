@@ -36,7 +36,7 @@ internal sealed class BulkNemesis(World world, Nemesis nemesis, SimRandom random
     private bool Invoke(int burst)
     {
         LedgerClient client = random.Choose(world.Clients.AsSpan(..^World.SpareClients));
-        if (world.Promises.Durable.Version < PromiseChecker.SafeVersion || !client.Engine!.CarriesBulk)
+        if (!world.IsVersionDurable || !client.Engine!.CarriesBulk)
         {
             return false;
         }

@@ -25,10 +25,6 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
 
     private ClusterConfig Members => world.Admin.Members;
 
-    private bool MayChange => world.Admin.IsIdle && IsVersionDurable;
-
-    private bool IsVersionDurable => world.Promises.Durable.Version >= PromiseChecker.SafeVersion;
-
     private LedgerClient? Newcomer => Array.Find(world.Clients, client => !client.IsMember);
 
     /// <summary>Before version 8 only a single administrator can change anything.</summary>
@@ -68,7 +64,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
     /// <summary>A power failure may undo the switch to version 8 until a durable operation has followed it.</summary>
     private bool SecureVersion()
     {
-        if (IsVersionDurable)
+        if (world.IsVersionDurable)
         {
             return true;
         }
@@ -84,7 +80,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
     /// <summary>The replica counts among the f until its host has restarted it at the new address.</summary>
     private bool Move()
     {
-        if (!MayChange || nemesis.Victim(_ => true) is not { } machine)
+        if (!world.MayChange || nemesis.Victim(_ => true) is not { } machine)
         {
             return false;
         }
@@ -120,7 +116,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
     /// <summary>To new keys only. Seven make a change that no basic query has room for.</summary>
     private bool HandOver(bool byOperators)
     {
-        if (!MayChange)
+        if (!world.MayChange)
         {
             return false;
         }
@@ -134,7 +130,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
 
     private bool TryChange(Feature feature, MemberChange change)
     {
-        if (!MayChange)
+        if (!world.MayChange)
         {
             return false;
         }
@@ -150,7 +146,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
 
     private bool Invite()
     {
-        if (!MayChange)
+        if (!world.MayChange)
         {
             return false;
         }
@@ -190,7 +186,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
     /// <summary>An invitation that expires about when it is accepted, or has long expired, is withdrawn.</summary>
     private bool InviteInVain()
     {
-        if (!MayChange)
+        if (!world.MayChange)
         {
             return false;
         }
@@ -218,7 +214,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
     /// <summary>Each would be the next change, were it authorized.</summary>
     private bool Forge()
     {
-        if (!IsVersionDurable)
+        if (!world.IsVersionDurable)
         {
             return false;
         }
@@ -266,9 +262,6 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
             return;
         }
         byte[] request = RetiredKey.RequestOf(world, liar, counter: 1UL << 40, MemberRequest.Write(change.Bytes.Span));
-        foreach (Machine machine in world.Machines.Where(m => m.Address != liar))
-        {
-            world.Network.Carry(liar, machine.Address, request);
-        }
+        world.Network.CarryToReplicas(liar, request);
     }
 }

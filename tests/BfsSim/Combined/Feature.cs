@@ -89,11 +89,7 @@ internal sealed class FeatureSet
     public static FeatureSet Draw(SimRandom random)
     {
         var set = new FeatureSet();
-        int perMille = random.Choose(200, 350, 500, 700);
-        foreach (Feature feature in All.Where(f => f < FirstExtended && random.PerMille(perMille)))
-        {
-            set.Add(feature);
-        }
+        set.AddSome(Feature.Liar, FirstExtended - 1, random.Choose(200, 350, 500, 700), random);
         if (!set.Has(Feature.PartialPowerFailure)
             && (set.Has(Feature.MissingReplica) || set.Has(Feature.LyingDisk) || set.Has(Feature.SurvivingClient)))
         {
@@ -106,26 +102,12 @@ internal sealed class FeatureSet
     /// Adds some extended changes, in two runs of three. They have a random stream of their own, so the other runs are
     /// the same as without them.
     /// </summary>
-    public void DrawExtended(SimRandom random)
-    {
-        int perMille = random.Choose(0, 700, 1000);
-        foreach (Feature feature in All.Where(f => f is >= FirstExtended and <= LastExtended
-            && random.PerMille(perMille)))
-        {
-            Add(feature);
-        }
-    }
+    public void DrawExtended(SimRandom random) =>
+        AddSome(FirstExtended, LastExtended, random.Choose(0, 700, 1000), random);
 
     /// <summary>Adds snapshots and what goes with them, in one run of three, from another stream again.</summary>
-    public void DrawSnapshots(SimRandom random)
-    {
-        int perMille = random.Choose(0, 0, 850);
-        foreach (Feature feature in All.Where(f => f is >= Feature.Snapshot and <= Feature.Resize
-            && random.PerMille(perMille)))
-        {
-            Add(feature);
-        }
-    }
+    public void DrawSnapshots(SimRandom random) =>
+        AddSome(Feature.Snapshot, Feature.Resize, random.Choose(0, 0, 850), random);
 
     /// <summary>Enables power failures, and leaves only what decides whether the replicas continue after one.</summary>
     public void FocusOnOutages()
@@ -143,4 +125,12 @@ internal sealed class FeatureSet
     public void Remove(params Feature[] features) => Array.ForEach(features, f => _bits &= ~(1L << (int)f));
 
     public override string ToString() => string.Join(", ", Members);
+
+    private void AddSome(Feature first, Feature last, int perMille, SimRandom random)
+    {
+        foreach (Feature feature in All.Where(f => f >= first && f <= last && random.PerMille(perMille)))
+        {
+            Add(feature);
+        }
+    }
 }

@@ -1,5 +1,4 @@
 using BfsCore;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Combined;
 

@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.State;
-using ExecutionContext = BfsCore.ExecutionContext;
+using BfsSim.Services;
 
 namespace BfsSim.Combined;
 
@@ -9,7 +9,8 @@ namespace BfsSim.Combined;
 /// with its number (i32), a result with the id of its entry (u64); a refusal is empty.
 /// </summary>
 /// <param name="executed">Told of each ordered execution.</param>
-internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService.Observer executed) : IService
+internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService.Observer executed)
+    : ServiceDecorator(inner)
 {
     private StateRegion _state = null!;
 
@@ -19,32 +20,24 @@ internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService
     /// <summary>The state may be enlarged, so the ledger's page is its first and not its last.</summary>
     public bool MayGrow { get; init; }
 
-    public long? SpaceUsed => inner.SpaceUsed;
-
-    int IService.MaxOperationBytes => inner.MaxOperationBytes;
-
-    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
-
     /// <summary>The last execution that the state reflects.</summary>
     public LedgerEntry Head => ledger[_state.Get<ulong>(HeadOffset)];
 
     private long HeadOffset => MayGrow ? 0 : _state.SizeBytes - PagedState.PageBytes;
 
-    public void Open(StateRegion state)
+    public override void Open(StateRegion state)
     {
         _state = state;
-        inner.Open(MayGrow ? state.Suffix(PagedState.PageBytes) : state.Prefix(HeadOffset));
+        base.Open(MayGrow ? state.Suffix(PagedState.PageBytes) : state.Prefix(HeadOffset));
     }
 
-    public void StateReplaced() => inner.StateReplaced();
+    public override bool IsReadOnly(ReadOnlySpan<byte> operation) => base.IsReadOnly(Unwrap(operation, out _));
 
-    public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(Unwrap(operation, out _));
-
-    public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
+    public override int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         operation = Unwrap(operation, out int number);
         // Without ResultPages the whole result is there to be hashed.
-        int length = inner.Execute(context with { ResultPages = null }, operation, result);
+        int length = base.Execute(context with { ResultPages = null }, operation, result);
         LedgerEntry entry = Head;
         if (!context.ReadOnly)
         {

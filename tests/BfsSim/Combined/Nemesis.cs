@@ -369,7 +369,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     {
         world.Note($"replica {machine.Address} is to be replaced");
         machine.Flaws |= Flaws.Retiring;
-        if (world.Promises.Durable.Version >= PromiseChecker.SafeVersion && random.PerMille(400))
+        if (world.IsVersionDurable && random.PerMille(400))
         {
             RetiredKey.Abuse(world, machine.Address, random.Fork());
         }
@@ -452,7 +452,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     /// </summary>
     private bool MoveClocks()
     {
-        if (world.Promises.Durable.Version < PromiseChecker.SafeVersion)
+        if (!world.IsVersionDurable)
         {
             return false;
         }
@@ -480,7 +480,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     /// <summary>All clocks jump forward together.</summary>
     public bool AdvanceClocks(long nanos)
     {
-        if (world.Promises.Durable.Version < PromiseChecker.SafeVersion)
+        if (!world.IsVersionDurable)
         {
             return false;
         }

@@ -22,13 +22,7 @@ internal static class RetiredKey
         long delay = random.Below(4L * (world.Options.ShortestDelayMicros + world.Options.DelaySpreadMicros));
         for (int i = 0; i < Requests; i++, delay *= 2)
         {
-            world.Events.After(delay, () =>
-            {
-                foreach (Machine machine in world.Machines.Where(m => m.Address != replica))
-                {
-                    world.Network.Carry(replica, machine.Address, request);
-                }
-            });
+            world.Events.After(delay, () => world.Network.CarryToReplicas(replica, request));
         }
     }
 

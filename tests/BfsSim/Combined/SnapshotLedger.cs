@@ -1,7 +1,6 @@
 using BfsCore;
 using BfsReplica.Snfsd;
 using BfsSim.Services;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Combined;
 

@@ -20,10 +20,6 @@ internal sealed class SnapshotNemesis(World world, Nemesis nemesis, FeatureSet e
     private readonly SnapshotWorkload _operations = new(random.Fork());
     private readonly FileWorkload _guesses = new(world.Options with { ReadsPerMille = 800 }, random.Fork());
 
-    private bool IsVersionDurable => world.Promises.Durable.Version >= PromiseChecker.SafeVersion;
-
-    private bool MayChange => world.Admin.IsIdle && IsVersionDurable;
-
     public void Begin()
     {
         // Its first operation is a mount's, which would end the client's delegation.
@@ -80,7 +76,7 @@ internal sealed class SnapshotNemesis(World world, Nemesis nemesis, FeatureSet e
     }
 
     private bool Invoke(byte[] operation, RequestKind? kind = null, Action<byte[], byte[]>? then = null) =>
-        IsVersionDurable && random.Choose(world.Clients.AsSpan(..^World.SpareClients)).TryInvoke(operation,
+        world.IsVersionDurable && random.Choose(world.Clients.AsSpan(..^World.SpareClients)).TryInvoke(operation,
             kind ?? random.Choose(RequestKind.Ordered, RequestKind.Durable), result =>
             {
                 _operations.Learn(operation, result);
@@ -90,7 +86,7 @@ internal sealed class SnapshotNemesis(World world, Nemesis nemesis, FeatureSet e
     /// <summary>Beyond 16 MiB the tree of digests gets another level.</summary>
     private bool Resize()
     {
-        if (!MayChange)
+        if (!world.MayChange)
         {
             return false;
         }
@@ -122,7 +118,7 @@ internal sealed class SnapshotNemesis(World world, Nemesis nemesis, FeatureSet e
     /// <summary>It ends with a number, like every operation of the <see cref="LedgerService"/>.</summary>
     private bool Command(DriveCommand command)
     {
-        if (!MayChange)
+        if (!world.MayChange)
         {
             return false;
         }

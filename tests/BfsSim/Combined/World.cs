@@ -5,7 +5,6 @@ using BfsCore.Replication;
 using BfsCore.State;
 using BfsReplica.Snfsd;
 using BfsSim.Byzantine;
-using BfsSim.Faults;
 using BfsSim.Network;
 using BfsSim.Nodes;
 using BfsSim.Services;
@@ -105,6 +104,10 @@ internal sealed class World : IDisposable
     /// <summary>No power failure may undo anything. Before version 9, a cold restart does so all the same.</summary>
     public bool SyncsEveryVote => Options.SyncVotes && Promises.Durable.Version >= ProtocolFeatures.Receipts
         && !Occurred.Has(Feature.VersionSwitch);
+
+    public bool IsVersionDurable => Promises.Durable.Version >= PromiseChecker.SafeVersion;
+
+    public bool MayChange => Admin.IsIdle && IsVersionDurable;
 
     /// <summary>The founding members.</summary>
     public ClusterConfig Config { get; }

@@ -1,8 +1,6 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.State;
 using BfsReplica.Snfsd;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Services;
 
@@ -13,36 +11,26 @@ namespace BfsSim.Services;
 /// </summary>
 /// <param name="count">Told of each event of <see cref="Events"/>, with the execution in which it occurred.</param>
 internal sealed class DelegationChecker(FileService service, ClusterConfig config,
-    Action<string, ExecutionContext> count) : IService
+    Action<string, ExecutionContext> count) : ServiceDecorator(service)
 {
     public const string SideBySide = "write-backs beside another holder", Recall = "recalls",
         Crossing = "renames and links between holders", Revocation = "revocations", Late = "late write-backs",
         NotHeld = "write-backs in turn on inodes that are not held";
+
+    private readonly FileService _service = service;
 
     public static IReadOnlyList<string> Events { get; } = [SideBySide, Recall, Crossing, Revocation, Late, NotHeld];
 
     /// <summary>Whether the change times in a Changes say when its client confirmed them.</summary>
     public bool TrustsTimes { get; init; }
 
-    public long? SpaceUsed => service.SpaceUsed;
-
-    int IService.MaxOperationBytes => ((IService)service).MaxOperationBytes;
-
-    private Volume Volume => service.Volume;
+    private Volume Volume => _service.Volume;
 
     /// <param name="Holder">The slot; -1: none.</param>
     private readonly record struct InodeState(FileHandle Handle, int Holder, long CtimeNanos, uint ChangedBy,
         bool IsNamedFile);
 
-    public bool HasChoresIn(in ExecutionContext context) => service.HasChoresIn(context);
-
-    public void Open(StateRegion state) => service.Open(state);
-
-    public void StateReplaced() => service.StateReplaced();
-
-    public bool IsReadOnly(ReadOnlySpan<byte> operation) => service.IsReadOnly(operation);
-
-    public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
+    public override int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         var arguments = new WireReader(operation);
         var op = (FileOp)arguments.U16();
@@ -50,7 +38,7 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
         DelegationTable table = Volume.Super.Delegations;
         if (table.Count == 0 && (op != FileOp.Changes || context.Client == default))
         {
-            return service.Execute(context, operation, result);
+            return base.Execute(context, operation, result);
         }
         if (context.Client == default)
         {
@@ -59,7 +47,7 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
         int client = config.ClientIndex(context.Client), own = table.ActiveSlotOf(client);
         ulong turn = own >= 0 ? Volume.GetDelegation(own).Changes : ulong.MaxValue;
         InodeState[] before = InodeStates();
-        int length = service.Execute(context, operation, result);
+        int length = base.Execute(context, operation, result);
 
         var status = (Errno)BitConverter.ToInt32(result);
         WireReader first = arguments;
@@ -95,7 +83,7 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
     private int ExecuteWithoutClient(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         InodeState[] before = InodeStates();
-        int length = service.Execute(context, operation, result);
+        int length = base.Execute(context, operation, result);
         foreach (InodeState inode in before.Where(i => i.Holder >= 0))
         {
             Require(!Volume.Super.Delegations.Slots[inode.Holder].IsActive
@@ -108,13 +96,8 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
     private static long OthersIn(in DelegationTable table, int client) =>
         table.Count - (table.ActiveSlotOf(client) >= 0 ? 1 : 0);
 
-    private static void Require(bool condition, FileOp op, in InodeState inode, string problem)
-    {
-        if (!condition)
-        {
-            throw new SimulationException($"{op} {problem}: inode {inode.Handle.Inode}");
-        }
-    }
+    private static void Require(bool condition, FileOp op, in InodeState inode, string problem) =>
+        SimulationException.Require(condition, $"{op} {problem}: inode {inode.Handle.Inode}");
 
     /// <summary>Whether a successful operation names a file first, or has its attributes in the result.</summary>
     private bool Shows(FileOp op, WireReader arguments, ReadOnlySpan<byte> result, FileHandle file) =>

@@ -3,8 +3,6 @@ using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;
-using ExecutionContext = BfsCore.ExecutionContext;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsSim.Services;
 

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsCore.State;
 
@@ -46,12 +47,8 @@ internal sealed class FileWorkload(SimOptions options, SimRandom random, uint fi
             op = NewerThan(op);
         }
         var writer = new WireWriter(_buffer);
-        writer.U16((ushort)op);
-        writer.U16(1);
         uint user = random.PerMille(800) ? 0 : 1000u;
-        writer.U32(user);
-        writer.U32(user);
-        writer.U32(firstNumber + _number++);
+        new Credentials(user, user, [firstNumber + _number++]).Write(ref writer, op);
         Arguments(op, ref writer);
         return (_buffer[..writer.Length], read && !random.PerMille(200));
     }
@@ -78,11 +75,7 @@ internal sealed class FileWorkload(SimOptions options, SimRandom random, uint fi
     private byte[] Mount()
     {
         var writer = new WireWriter(_buffer);
-        writer.U16((ushort)FileOp.ReclaimOrphans);
-        writer.U16(1);
-        writer.U32(0);
-        writer.U32(0);
-        writer.U32(firstNumber - 1);
+        new Credentials(0, 0, [firstNumber - 1]).Write(ref writer, FileOp.ReclaimOrphans);
         writer.U16(FileLimits.Rules);
         return _buffer[..writer.Length];
     }
@@ -231,8 +224,6 @@ internal sealed class FileWorkload(SimOptions options, SimRandom random, uint fi
                 Attribute(ref writer);
                 writer.U8((byte)random.Below(4));
                 random.Fill(writer.Reserve(random.Below(300)));
-                break;
-            default:
                 break;
         }
     }

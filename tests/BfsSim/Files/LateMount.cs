@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsSim.Attacks;
@@ -13,6 +14,8 @@ internal sealed class LateMount(AttackSite site, long sinceNanos, int names) : C
     /// <summary>The size of operation, caller and precondition; the changes follow.</summary>
     private const int HeadBytes = 24;
 
+    private static readonly Credentials s_root = new(0, 0, [0]);
+
     private ulong _timestamp;
 
     public override void Act(long milli)
@@ -27,28 +30,19 @@ internal sealed class LateMount(AttackSite site, long sinceNanos, int names) : C
     {
         byte[] buffer = new byte[256];
         var unlink = new WireWriter(buffer);
-        Begin(ref unlink, FileOp.Unlink);
+        s_root.Write(ref unlink, FileOp.Unlink);
         unlink.Handle(FileHandle.Root);
         unlink.Name([name]);
         unlink.U16(0);
         byte[] change = buffer[..unlink.Length];
         var changes = new WireWriter(buffer);
-        Begin(ref changes, FileOp.Changes);
+        s_root.Write(ref changes, FileOp.Changes);
         changes.U64(FileLimits.Late + (ulong)sinceNanos);
         changes.I64(sinceNanos);
         changes.Handle(default);
         changes.U32((uint)change.Length);
         change.CopyTo(changes.Reserve(change.Length));
         return buffer[..changes.Length];
-    }
-
-    private static void Begin(ref WireWriter writer, FileOp op)
-    {
-        writer.U16((ushort)op);
-        writer.U16(1);
-        writer.U32(0);
-        writer.U32(0);
-        writer.U32(0);
     }
 
     /// <summary>The same operation if it came with nothing.</summary>

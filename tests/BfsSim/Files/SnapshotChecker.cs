@@ -3,7 +3,6 @@ using System.Text;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Services;
 

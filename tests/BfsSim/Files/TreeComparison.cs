@@ -1,5 +1,4 @@
 using BfsCore.FileProtocol;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsSim.Services;
 
@@ -27,11 +26,8 @@ internal static class TreeComparison
         foreach (((string path, TreeNode a), (_, TreeNode b)) in expected.Walk().Zip(actual.Walk()))
         {
             bool isFirst = firstPaths.TryAdd(a, path) | actualFirstPaths.TryAdd(b, path);
-            if (withLinks && firstPaths[a] != actualFirstPaths[b])
-            {
-                throw new SimulationException(
-                    $"{what}: /{path} is the file /{actualFirstPaths[b]}, not /{firstPaths[a]}");
-            }
+            SimulationException.Require(!withLinks || firstPaths[a] == actualFirstPaths[b],
+                $"{what}: /{path} is the file /{actualFirstPaths[b]}, not /{firstPaths[a]}");
             if (isFirst && Difference(a, b, compared) is { } problem)
             {
                 throw new SimulationException($"{what}: /{path} {problem}");

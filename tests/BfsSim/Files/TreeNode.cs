@@ -1,6 +1,5 @@
 using BfsCore.FileProtocol;
 using BfsCore.State;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsSim.Services;
 

@@ -119,8 +119,6 @@ internal sealed class Attacker(ClusterConfig config, ReplicaId replica, ClientId
                     exchange.Sign(signer, m[..^NewKey.SignatureBytes], m[^NewKey.SignatureBytes..]);
                 }
                 return;
-            default:
-                break;
         }
         if (shape.Proof == Proof.Replicas && m.Length >= shape.Header + tags)
         {

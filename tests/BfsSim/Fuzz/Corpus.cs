@@ -49,15 +49,8 @@ internal sealed class Corpus
     }
 
     /// <summary>Any message, each kind as likely as the others; empty while there is none.</summary>
-    public byte[] Draw(SimRandom random)
-    {
-        if (_present.Count == 0)
-        {
-            return [];
-        }
-        List<byte[]> known = _byTag[_present[random.Below(_present.Count)]];
-        return known[random.Below(known.Count)];
-    }
+    public byte[] Draw(SimRandom random) =>
+        _present.Count == 0 ? [] : Draw((MessageTag)_present[random.Below(_present.Count)], random);
 
     /// <summary>A message of this kind, or empty.</summary>
     public byte[] Draw(MessageTag tag, SimRandom random) =>

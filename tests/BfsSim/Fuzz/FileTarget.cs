@@ -3,7 +3,6 @@ using BfsCore.State;
 using BfsReplica.Snfsd;
 using BfsSim.Nodes;
 using BfsSim.Services;
-using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsSim.Fuzz;
 

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using BfsCore.Messages;
 
 namespace BfsSim.Fuzz;
 

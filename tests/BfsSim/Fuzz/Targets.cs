@@ -1,7 +1,6 @@
 using System.Text;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;

@@ -31,10 +31,7 @@ internal sealed class CutOffMove(MountNode mover, MountNode other, SharedTree tr
         await InterfereAsync();
         await other.Kernel.Scheduler.SleepAsync(2 * Second);
         network.Reconnect(mover.Address);
-        while (!moving.IsCompleted || mover.Invoker.Outstanding > 0)
-        {
-            await other.Kernel.Scheduler.SleepAsync(Second);
-        }
+        await other.Kernel.Scheduler.WhileAsync(() => !moving.IsCompleted || mover.Invoker.Outstanding > 0, Second);
         mover.IsAttended = true;
         tree.Tally.Add("moves whose copy was lost", mover.LostMutations > lost ? 1 : 0);
         SimulationException.Require(

@@ -31,20 +31,14 @@ internal sealed class Eviction(MountNode victim, MountNode other, SharedTree tre
         Task evicting = cluster.EvictAsync(victim, other.Address);
         await (isCutOff && random.PerMille(500) ? Task.CompletedTask : evicting);
         Task<bool> changing = TryChangesAsync(locked, unlocked);
-        while (!evicting.IsCompleted)
-        {
-            await other.Kernel.Scheduler.SleepAsync(Second / 100);
-        }
+        await other.Kernel.Scheduler.WhileAsync(() => !evicting.IsCompleted, Second / 100);
         SimulationException.Require(await LockAsync(_other, await OpenAsync(_other, Locked)) == Errno.Ok,
             $"{victim.Name} keeps its lock after its eviction");
         if (isCutOff)
         {
             cluster.Network.Reconnect(victim.Address);
         }
-        while (!changing.IsCompleted || victim.Invoker.Outstanding > 0)
-        {
-            await other.Kernel.Scheduler.SleepAsync(Second);
-        }
+        await other.Kernel.Scheduler.WhileAsync(() => !changing.IsCompleted || victim.Invoker.Outstanding > 0, Second);
         // Heartbeats and background syncs must not begin a new session.
         await other.Kernel.Scheduler.SleepAsync(12 * Second);
         SimulationException.Require(!await changing && !await TryChangesAsync(locked, unlocked),

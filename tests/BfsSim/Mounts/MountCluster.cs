@@ -13,7 +13,7 @@ using BfsSim.Nodes;
 namespace BfsSim.Mounts;
 
 /// <summary>Replicas with the file service, and machines that mount their drive, in virtual time.</summary>
-internal sealed class MountCluster : IReplicaObserver, IDisposable
+internal sealed class MountCluster : IDisposable
 {
     private readonly EventQueue _events;
     private readonly SimRandom _random;
@@ -36,8 +36,9 @@ internal sealed class MountCluster : IReplicaObserver, IDisposable
             Clients = [.. config.Clients.Select(c => c with { PublicKey = new byte[PublicKeys.PointBytes] })],
         };
         ulong secret = random.NextUInt64();
+        // The other profiles check the replicas' agreement.
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
-            options, Network, NewKeys, () => new FileService(config), this))];
+            options, Network, NewKeys, () => new FileService(config), observer: null))];
         Mounts = [.. mounts.Select((mount, i) => new MountNode(i, mount, config, Network, NewKeys(), events,
             new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork()))];
 
@@ -98,28 +99,12 @@ internal sealed class MountCluster : IReplicaObserver, IDisposable
 
     public void Dispose() => Array.ForEach(Replicas, replica => replica.Dispose());
 
-    // The other profiles check the replicas' agreement.
-    void IReplicaObserver.OnExecuted(ReplicaId replica, View view, SeqNum seq, Digest batch, bool tentative)
-    {
-    }
-
-    void IReplicaObserver.OnCommitted(ReplicaId replica, SeqNum seq, Digest batch)
-    {
-    }
-
-    void IReplicaObserver.OnCheckpoint(ReplicaId replica, SeqNum seq, Digest state, bool stable)
-    {
-    }
-
     private Scheduler NewScheduler(int stallsPerMille) =>
         new(_events, _random.Fork(), stallsPerMille, e => _failure ??= ExceptionDispatchInfo.Capture(e));
 
     private async Task RunAsync(Func<Task> work)
     {
-        while (Replicas.Any(node => node.Replica.VersionInForce < ProtocolVersion.Latest))
-        {
-            await Scheduler.SleepAsync(100_000);
-        }
+        await Scheduler.WhileAsync(() => Replicas.Any(n => n.Replica.VersionInForce < ProtocolVersion.Latest), 100_000);
         foreach (MountNode mount in Mounts)
         {
             await mount.MountAsync();

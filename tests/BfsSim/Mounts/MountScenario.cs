@@ -222,13 +222,14 @@ internal sealed record MountScenario
     private MountScenario WithPartialDelegations(SimRandom random)
     {
         int atHome = random.Choose(0, 500, 900, 980);
+        IEnumerable<string> inHomes = Enumerable.Range(0, atHome > 0 ? Mounts.Count : 0)
+            .SelectMany(i => (string[])[$"{HomeOf(i)}/a", $"{HomeOf(i)}/b"]);
         return this with
         {
             DriveMegabytes = random.Choose(112, 256, 256, 256),
             EarlierMount = random.PerMille(150) ? random.Below(Mounts.Count) : null,
             AtHomePerMille = atHome,
-            Names = atHome == 0 ? Names : [.. Names,
-                .. Enumerable.Range(0, Mounts.Count).SelectMany(i => (string[])[$"{HomeOf(i)}/a", $"{HomeOf(i)}/b"])],
+            Names = [.. Names, .. inHomes],
         };
     }
 

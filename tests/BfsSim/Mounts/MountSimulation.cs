@@ -87,10 +87,7 @@ internal sealed class MountSimulation : ISimulation
         _scheduler.Spawn(ReclaimAsync(directing));
         await directing;
         await AuditAfterAsync(running);
-        while (_mounts.Any(mount => mount.Leftovers > 0))
-        {
-            await _scheduler.SleepAsync(Second / 10);
-        }
+        await _scheduler.WhileAsync(() => _mounts.Any(mount => mount.Leftovers > 0), Second / 10);
         foreach (MountNode mount in _tree.Scenario is { FaultsPerMille: 0, Episodes: [] } ? _mounts : [])
         {
             SimulationException.Require(mount.Mispredicted == 0, $"{mount.Name} has mispredicted without any fault");
@@ -109,10 +106,7 @@ internal sealed class MountSimulation : ISimulation
     private async Task AuditAfterAsync(List<Task> running)
     {
         // Not awaited: a task with a second continuation may run that on another thread.
-        while (!running.TrueForAll(program => program.IsCompleted))
-        {
-            await _scheduler.SleepAsync(Second / 10);
-        }
+        await _scheduler.WhileAsync(() => running.Exists(program => !program.IsCompleted), Second / 10);
         foreach (MountNode mount in _mounts)
         {
             await NewProgram(mount).AuditAsync();

@@ -100,10 +100,8 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         Task working = await BeginWorkAsync(only: null);
         await CutOffForSecondsAsync(slow);
         await working;
-        for (int waiting = slow.Invoker.Outstanding; waiting > 0 && slow.Invoker.Outstanding >= waiting;)
-        {
-            await scheduler.SleepAsync(Second / 1000);
-        }
+        int waiting = slow.Invoker.Outstanding;
+        await scheduler.WhileAsync(() => waiting > 0 && slow.Invoker.Outstanding >= waiting, Second / 1000);
         await WorkAsync(null);
         (tree.Race, slow.Kernel.Scheduler.IsOverloaded) = (null, false);
         await scheduler.SleepAsync(RecoveryMicros);
@@ -160,10 +158,8 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     private async Task<Task> BeginWorkAsync(int? only)
     {
         Task working = WorkAsync(only);
-        for (int left = random.Below(_stepsLeft); _stepsLeft > left;)
-        {
-            await scheduler.SleepAsync(Second / 2000);
-        }
+        int left = random.Below(_stepsLeft);
+        await scheduler.WhileAsync(() => _stepsLeft > left, Second / 2000);
         return working;
     }
 
@@ -180,10 +176,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         long end = tree.NowMicros + (random.PerMille(tree.Scenario.IdlePerMille) ? 45 * Second : Second);
         tree.Trace?.Invoke($"phase: {_stepsLeft} steps of {(only is { } one ? mounts[one].Name : "all mounts")}");
         Array.ForEach(_paused, programs => programs.WakeAll());
-        while (_stepsLeft > 0 && tree.NowMicros < end)
-        {
-            await scheduler.SleepAsync(Second / 50);
-        }
+        await scheduler.WhileAsync(() => _stepsLeft > 0 && tree.NowMicros < end, Second / 50);
         _stepsLeft = 0;
     }
 
@@ -270,13 +263,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         await WorkAsync(null);
     }
 
-    private async Task UntilAsync(Func<bool> condition)
-    {
-        while (!condition())
-        {
-            await scheduler.SleepAsync(Second / 20);
-        }
-    }
+    private Task UntilAsync(Func<bool> condition) => scheduler.WhileAsync(() => !condition(), Second / 20);
 
     private void Note(string fault, string details)
     {

@@ -37,6 +37,15 @@ internal sealed class Scheduler(EventQueue events, SimRandom random, int stallsP
         return woken.Task;
     }
 
+    /// <summary>Sleeps while a condition holds, and checks it at intervals.</summary>
+    public async Task WhileAsync(Func<bool> condition, long intervalMicros)
+    {
+        while (condition())
+        {
+            await SleepAsync(intervalMicros);
+        }
+    }
+
     /// <summary>A point at which other threads may get ahead of this one.</summary>
     public Task PreemptAsync() => random.PerMille(200) ? YieldAsync() : Task.CompletedTask;
 
