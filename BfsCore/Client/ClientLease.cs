@@ -121,7 +121,6 @@ public sealed class ClientLease
 
     /// <summary>Whether a result may be cached.</summary>
     /// <param name="promised">The replicas that had promised when it was asked for.</param>
-    /// <param name="stamp">The stamp of then.</param>
     /// <param name="gave">Those that gave it, of one execution: others may have said the same of a state that was
     /// undone.</param>
     internal bool Covers(ulong promised, long stamp, ulong gave) =>

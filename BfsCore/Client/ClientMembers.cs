@@ -1,4 +1,3 @@
-using BfsCore.Crypto;
 using BfsCore.Messages;
 
 namespace BfsCore.Client;

@@ -249,21 +249,18 @@ internal sealed class ClientSlot(int n)
     public long VerifierOf(ulong certificate) => _states[BitOperations.TrailingZeroCount(certificate)].Value;
 
     /// <summary>The replicas that answered with this digest, one bit for each.</summary>
-    public ulong WhoSaid(in Digest digest)
-    {
-        ulong replicas = 0;
-        for (ulong rest = _received; rest != 0; rest &= rest - 1)
-        {
-            replicas |= _digests[BitOperations.TrailingZeroCount(rest)] == digest ? rest & (0 - rest) : 0;
-        }
-        return replicas;
-    }
+    public ulong WhoSaid(in Digest digest) => WhoHas(digest, _digests, _received);
 
     /// <summary>The most equal replies that are not tentative; those to an ordered request have one verifier.</summary>
     public ulong WhoSaidFinally(in Digest digest)
     {
-        ulong said = WhoSaid(digest) & _final, most = ReadOnly ? said : 0;
-        for (ulong rest = said & ~most; rest != 0;)
+        ulong said = WhoSaid(digest) & _final;
+        if (ReadOnly)
+        {
+            return said;
+        }
+        ulong most = 0;
+        for (ulong rest = said; rest != 0;)
         {
             ulong alike = rest & InStateOf(BitOperations.TrailingZeroCount(rest));
             most = Larger(most, alike);
@@ -274,23 +271,17 @@ internal sealed class ClientSlot(int n)
 
     private static ulong Larger(ulong a, ulong b) => BitOperations.PopCount(b) > BitOperations.PopCount(a) ? b : a;
 
-    private ulong InStateOf(int replica)
-    {
-        ulong replicas = 0;
-        for (ulong rest = _received; rest != 0; rest &= rest - 1)
-        {
-            replicas |= _states[BitOperations.TrailingZeroCount(rest)] == _states[replica] ? rest & (0 - rest) : 0;
-        }
-        return replicas;
-    }
+    private ulong InStateOf(int replica) => WhoHas(_states[replica], _states, _received);
 
     /// <summary>Whose replies are of the same view and state as that of this replica.</summary>
-    public ulong LikeThatOf(int replica)
+    public ulong LikeThatOf(int replica) => WhoHas(_views[replica], _views, InStateOf(replica));
+
+    private static ulong WhoHas<T>(in T value, T[] byReplica, ulong among) where T : IEquatable<T>
     {
         ulong replicas = 0;
-        for (ulong rest = InStateOf(replica); rest != 0; rest &= rest - 1)
+        for (ulong rest = among; rest != 0; rest &= rest - 1)
         {
-            replicas |= _views[BitOperations.TrailingZeroCount(rest)] == _views[replica] ? rest & (0 - rest) : 0;
+            replicas |= byReplica[BitOperations.TrailingZeroCount(rest)].Equals(value) ? rest & (0 - rest) : 0;
         }
         return replicas;
     }

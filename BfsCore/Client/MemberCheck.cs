@@ -36,7 +36,6 @@ internal sealed class MemberCheck(int n, bool membersMayChange)
 
     public bool MayAsk(long nowMicros) => nowMicros - _askedMicros >= ResendMicros;
 
-    /// <summary>Starts a check if one is due.</summary>
     /// <returns>Whether it did: the replicas are to be asked.</returns>
     public bool StartIfDue(long nowMicros)
     {

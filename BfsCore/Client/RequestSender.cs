@@ -4,45 +4,27 @@ using BfsCore.Messages;
 namespace BfsCore.Client;
 
 /// <summary>The sending half of a client: builds requests, chooses their receivers, and retransmits (§5.2).</summary>
-internal sealed class RequestSender
+internal sealed class RequestSender(ClientContext client, INetwork network, IEntropy entropy, KeySchedule schedule,
+    LinkSurvey? links)
 {
-    private readonly ClientContext _client;
-    private readonly ClusterConfig _config;
-    private readonly MessageFormat _format;
-    private readonly bool _unreplicated;
-    private readonly ClientClock _clock;
-    private readonly ClientSlot[] _slots;
-    private readonly ClientKeys _keys;
-    private readonly INetwork _network;
-    private readonly KeySchedule _schedule;
-    private readonly ViewTracker _views;
-    private readonly ReplicaChoice _choice;
-    private readonly RequestTimeouts _timeouts;
-    private readonly PacedStream _paced;
+    private readonly ClusterConfig _config = client.Config;
+    private readonly MessageFormat _format = client.Config.Format;
+    private readonly bool _unreplicated = client.Config.Mode == ClusterMode.NoRep;
+    private readonly ClientClock _clock = client.Clock;
+    private readonly ClientSlot[] _slots = client.Slots.All;
+    private readonly ClientKeys _keys = client.Keys;
+    private readonly ViewTracker _views = new(client.Config.N, client.Config.WeakQuorum);
+    private readonly ReplicaChoice _choice = new(client.Config.N, client.Config.Quorum);
+    private readonly RequestTimeouts _timeouts = new(client.Config, client.Clock, entropy);
+    private readonly PacedStream _paced = new(client.Config, client.Clock);
     private readonly ComplaintSchedule _orderedComplaints = new();
     private readonly ComplaintSchedule _durableComplaints = new();
     private readonly ComplaintSchedule _bulkComplaints = new();
 
     // Null where the network monitors no links.
-    private readonly LinkSurvey? _links;
-    private readonly RequestGate? _gate;
-    private readonly TransitTimers? _transit;
-
-    public RequestSender(ClientContext client, INetwork network, IEntropy entropy, KeySchedule schedule,
-        LinkSurvey? links)
-    {
-        (_client, _network, _schedule, _links) = (client, network, schedule, links);
-        (_config, _clock, _slots, _keys) = (client.Config, client.Clock, client.Slots.All, client.Keys);
-        (_format, _unreplicated) = (_config.Format, _config.Mode == ClusterMode.NoRep);
-        _views = new ViewTracker(_config.N, _config.WeakQuorum);
-        _choice = new ReplicaChoice(_config.N, _config.Quorum);
-        _timeouts = new RequestTimeouts(_config, _clock, entropy);
-        _paced = new PacedStream(_config, _clock);
-        if (links is not null)
-        {
-            (_gate, _transit) = (new RequestGate(links, _slots, _config), new TransitTimers(links, _config));
-        }
-    }
+    private readonly LinkSurvey? _links = links;
+    private readonly RequestGate? _gate = links is null ? null : new(links, client.Slots.All, client.Config);
+    private readonly TransitTimers? _transit = links is null ? null : new(links, client.Config);
 
     public View View => _views.View;
     public long Retransmissions { get; private set; }
@@ -55,7 +37,7 @@ internal sealed class RequestSender
         get
         {
             long next = long.MaxValue;
-            if (_client.Slots.AreIdle)
+            if (client.Slots.AreIdle)
             {
                 return next;
             }
@@ -77,7 +59,7 @@ internal sealed class RequestSender
     public void Submit(ClientSlot slot, ReadOnlySpan<byte> operation, ReadOnlySpan<Digest> blocks)
     {
         Build(slot, operation, blocks);
-        if (_gate?.Holds(slot, _schedule.IsDue, _clock.Micros) != true)
+        if (_gate?.Holds(slot, schedule.IsDue, _clock.Micros) != true)
         {
             SendFirst(slot);
         }
@@ -92,7 +74,7 @@ internal sealed class RequestSender
                 OnTimeout(slot);
             }
         }
-        while (_gate?.HeldCount > 0 && _gate.TryRelease(_schedule.IsDue, _clock.Micros) is { } released)
+        while (_gate?.HeldCount > 0 && _gate.TryRelease(schedule.IsDue, _clock.Micros) is { } released)
         {
             SendFirst(released);
         }
@@ -127,7 +109,7 @@ internal sealed class RequestSender
         {
             if (slot.Busy && !slot.Held && !slot.IsLarge)
             {
-                _network.SendToReplica(to, slot.Message);
+                network.SendToReplica(to, slot.Message);
             }
         }
     }
@@ -177,7 +159,7 @@ internal sealed class RequestSender
         {
             return;
         }
-        _schedule.OnToldToSign();
+        schedule.OnToldToSign();
         foreach (ClientSlot slot in _slots)
         {
             if (slot.Busy && !slot.ReadOnly && !slot.Signed)
@@ -185,7 +167,7 @@ internal sealed class RequestSender
                 _keys.Authenticate(slot, sign: true);
                 if (!slot.Held)
                 {
-                    _network.MulticastToReplicas(slot.Message);
+                    network.MulticastToReplicas(slot.Message);
                 }
             }
         }
@@ -212,9 +194,9 @@ internal sealed class RequestSender
     private void Build(ClientSlot slot, ReadOnlySpan<byte> operation, ReadOnlySpan<Digest> blocks)
     {
         ulong asked = slot.ReadOnly && _config.PreferredQuorums ? _choice.NextReaders() : _choice.All;
-        slot.Issue(slot.ReadOnly ? 0 : _client.Losses.Issue(), asked, _choice.NextReplier(asked));
-        slot.Write(_config, _format, _client.Id, _keys.Session, operation, blocks);
-        _keys.Authenticate(slot, sign: _schedule.MustSign && !slot.ReadOnly);
+        slot.Issue(slot.ReadOnly ? 0 : client.Losses.Issue(), asked, _choice.NextReplier(asked));
+        slot.Write(_config, _format, client.Id, _keys.Session, operation, blocks);
+        _keys.Authenticate(slot, sign: schedule.MustSign && !slot.ReadOnly);
     }
 
     /// <summary>The same operation as a new request. It is copied onto itself, in the slot's own buffer.</summary>
@@ -258,7 +240,7 @@ internal sealed class RequestSender
         }
         else
         {
-            slot.NoteSent(_clock.Micros, _client.Lease);
+            slot.NoteSent(_clock.Micros, client.Lease);
         }
         bool toPreferred = !retransmission && slot.ReadOnly && slot.Asked != _choice.All;
         slot.WaitUntil(_timeouts.ForAttempt(slot, toPreferred));
@@ -268,11 +250,11 @@ internal sealed class RequestSender
         }
         else if (slot.ForAll || slot.ReadOnly || slot.IsLarge)
         {
-            _network.MulticastToReplicas(slot.Message);
+            network.MulticastToReplicas(slot.Message);
         }
         else
         {
-            _network.SendToReplica(_views.Primary, slot.Message);
+            network.SendToReplica(_views.Primary, slot.Message);
         }
     }
 
@@ -281,7 +263,7 @@ internal sealed class RequestSender
     {
         for (ulong rest = replicas; rest != 0; rest &= rest - 1)
         {
-            _network.SendToReplica(new ReplicaId((ushort)BitOperations.TrailingZeroCount(rest)), message);
+            network.SendToReplica(new ReplicaId((ushort)BitOperations.TrailingZeroCount(rest)), message);
         }
     }
 
@@ -347,7 +329,7 @@ internal sealed class RequestSender
     private void Retransmit(ClientSlot slot)
     {
         Retransmissions++;
-        _client.Members.AskAgain(_clock.Micros);
+        client.Members.AskAgain(_clock.Micros);
         slot.Ask(_choice.All);
         if (slot.Attempts == 0 && slot.AnyReply && !slot.HasAnyResult)
         {

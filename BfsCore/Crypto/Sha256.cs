@@ -17,8 +17,12 @@ internal static unsafe class Sha256
 
     private static readonly Plain? Functions = Plain.TryLoad();
 
-    /// <summary>Whether OpenSSL's low-level functions are used.</summary>
-    public static bool IsPlain => Functions is not null;
+    public static Digest Of(ReadOnlySpan<byte> message)
+    {
+        Digest digest = default;
+        Hash(message, MemoryMarshal.AsBytes(new Span<Digest>(ref digest)));
+        return digest;
+    }
 
     /// <param name="digest">At least 32 bytes.</param>
     public static void Hash(ReadOnlySpan<byte> message, Span<byte> digest)

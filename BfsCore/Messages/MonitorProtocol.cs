@@ -156,11 +156,8 @@ public static class MonitorProtocol
         message.Length >= 2 && BinaryPrimitives.ReadUInt16LittleEndian(message) == Tag;
 
     /// <summary>Writes <see cref="QueryBytes"/>.</summary>
-    public static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message[..QueryBytes].Clear();
-        WriteHeader(message, Query, QueryBytes, nonce);
-    }
+    public static void WriteQuery(Span<byte> message, ulong nonce) =>
+        Begin(message[..QueryBytes], Query, QueryBytes, nonce);
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
         TryReadHeader(message, Query, QueryBytes, out nonce);
@@ -171,8 +168,7 @@ public static class MonitorProtocol
     /// </summary>
     public static void WriteCut(Span<byte> message, ulong nonce, ulong from, ulong to)
     {
-        message[..QueryBytes].Clear();
-        WriteHeader(message, Cut, QueryBytes, nonce);
+        Begin(message[..QueryBytes], Cut, QueryBytes, nonce);
         BinaryPrimitives.WriteUInt64LittleEndian(message[16..], from);
         BinaryPrimitives.WriteUInt64LittleEndian(message[24..], to);
     }
@@ -188,8 +184,7 @@ public static class MonitorProtocol
     /// <summary>Writes <see cref="AnswerBytes"/>.</summary>
     public static void WriteAnswer(Span<byte> message, ulong nonce, in MonitorAnswer answer)
     {
-        message[..AnswerBytes].Clear();
-        WriteHeader(message, Answer, AnswerBytes, nonce);
+        Begin(message[..AnswerBytes], Answer, AnswerBytes, nonce);
         BinaryPrimitives.WriteInt32LittleEndian(message[16..], answer.Id);
         BinaryPrimitives.WriteInt32LittleEndian(message[20..], answer.Pid);
         message[24] = (byte)answer.Activity;
@@ -234,7 +229,7 @@ public static class MonitorProtocol
     public static bool TryReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, out MonitorAnswer answer)
     {
         answer = default;
-        if (!TryReadHeader(message, Answer, AnswerBytes, out ulong nonce) || nonce != expectedNonce)
+        if (!IsAnswer(message, Answer, AnswerBytes, expectedNonce))
         {
             return false;
         }
@@ -306,6 +301,26 @@ public static class MonitorProtocol
         BinaryPrimitives.ReadInt64LittleEndian(part[48..]),
         BinaryPrimitives.ReadInt64LittleEndian(part[56..]),
         BinaryPrimitives.ReadInt64LittleEndian(part[64..]));
+
+    /// <summary>Clears a message, and writes its header.</summary>
+    internal static void Begin(Span<byte> message, ushort kind, int size, ulong nonce)
+    {
+        message.Clear();
+        WriteHeader(message, kind, size, nonce);
+    }
+
+    /// <summary>The same for an answer that continues with its sender's id.</summary>
+    internal static void Begin(Span<byte> message, ushort kind, int size, ulong nonce, ReplicaId sender)
+    {
+        Begin(message, kind, size, nonce);
+        BinaryPrimitives.WriteInt32LittleEndian(message[16..], sender.Value);
+    }
+
+    internal static bool IsAnswer(ReadOnlySpan<byte> message, ushort kind, int size, ulong nonce) =>
+        TryReadHeader(message, kind, size, out ulong echoed) && echoed == nonce;
+
+    internal static bool IsAnswer(ReadOnlySpan<byte> message, ushort kind, int size, ulong nonce, ReplicaId sender) =>
+        IsAnswer(message, kind, size, nonce) && BinaryPrimitives.ReadInt32LittleEndian(message[16..]) == sender.Value;
 
     internal static void WriteHeader(Span<byte> message, ushort kind, int size, ulong nonce)
     {

@@ -202,8 +202,6 @@ public readonly ref struct PrePrepare
         }
         I64(scratch, 0, timeNanos);
         U32(scratch, 8, (uint)count);
-        Span<byte> result = stackalloc byte[Digest.SizeBytes];
-        Sha256.Hash(scratch[..(12 + (count * Digest.SizeBytes))], result);
-        return Digest.Read(result);
+        return Sha256.Of(scratch[..(12 + (count * Digest.SizeBytes))]);
     }
 }

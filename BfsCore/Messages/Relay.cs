@@ -42,12 +42,7 @@ public readonly ref struct Relay
     }
 
     /// <summary>Whether the digest in the header is that of the request message.</summary>
-    public bool DigestIsRight()
-    {
-        Span<byte> computed = stackalloc byte[Digest.SizeBytes];
-        Sha256.Hash(Request, computed);
-        return computed.SequenceEqual(Message.Slice(16, Digest.SizeBytes));
-    }
+    public bool DigestIsRight() => Sha256.Of(Request) == MessageHeader.Digest(Message, 16);
 
     /// <summary>Writes everything but the MAC; returns the total size.</summary>
     public static int Write(Span<byte> buffer, ReplicaId replica, ReadOnlySpan<byte> request)

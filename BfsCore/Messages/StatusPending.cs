@@ -50,9 +50,7 @@ public readonly ref struct StatusPending
         {
             return false;
         }
-        Span<byte> computed = stackalloc byte[Digest.SizeBytes];
-        Sha256.Hash(message[HeaderBytes..^format.AuthenticatorBytes], computed);
-        if (!computed.SequenceEqual(message.Slice(40, Digest.SizeBytes)))
+        if (Sha256.Of(message[HeaderBytes..^format.AuthenticatorBytes]) != MessageHeader.Digest(message, 40))
         {
             return false;
         }

@@ -68,15 +68,7 @@ public readonly ref struct ViewChange
     }
 
     /// <summary>What acknowledgments and the new view call this message.</summary>
-    public Digest Identity
-    {
-        get
-        {
-            Span<byte> digest = stackalloc byte[Digest.SizeBytes];
-            Sha256.Hash(Message[8..HeaderBytes], digest);
-            return Digest.Read(digest);
-        }
-    }
+    public Digest Identity => Sha256.Of(Message[8..HeaderBytes]);
 
     /// <summary>The certificate of the only checkpoint in C; in BFT-PK.</summary>
     public ReadOnlySpan<byte> CheckpointCertificate(MessageFormat format) =>
@@ -113,10 +105,9 @@ public readonly ref struct ViewChange
         {
             return false;
         }
-        Span<byte> computed = stackalloc byte[Digest.SizeBytes];
-        Sha256.Hash(message[HeaderBytes..^format.AuthenticatorBytes], computed);
         var parsed = new ViewChange(message);
-        if (!computed.SequenceEqual(message.Slice(32, Digest.SizeBytes)) || !parsed.EntriesMakeSense(config))
+        if (Sha256.Of(message[HeaderBytes..^format.AuthenticatorBytes]) != MessageHeader.Digest(message, 32)
+            || !parsed.EntriesMakeSense(config))
         {
             return false;
         }
@@ -330,9 +321,7 @@ public readonly ref struct NewView
         {
             return false;
         }
-        Span<byte> computed = stackalloc byte[Digest.SizeBytes];
-        Sha256.Hash(message[HeaderBytes..^format.AuthenticatorBytes], computed);
-        if (!computed.SequenceEqual(message.Slice(64, Digest.SizeBytes)))
+        if (Sha256.Of(message[HeaderBytes..^format.AuthenticatorBytes]) != MessageHeader.Digest(message, 64))
         {
             return false;
         }

@@ -273,7 +273,6 @@ public sealed class NoRepServer : IServerEngine
         }
     }
 
-    /// <summary>Sends the last result of a slot.</summary>
     private void SendLastReply(int place)
     {
         int client = place / _config.SlotsPerClient;

@@ -5,7 +5,7 @@ namespace BfsCore.State;
 /// old digests of the partitions above them. A checkpoint's logical copy of the tree (§5.3.1) is this record, then
 /// those of later checkpoints, then the current state.
 /// </summary>
-internal sealed unsafe class CheckpointCopies
+internal sealed unsafe class CheckpointCopies(int levels)
 {
     // Parallel arrays of page index and copy: null for a page of zeros, Image if the image on disk has the content. In
     // order of modification during the epoch, sorted by page at the next checkpoint.
@@ -13,16 +13,7 @@ internal sealed unsafe class CheckpointCopies
 
     private long[] _pages = new long[64];
     private nint[] _copies = new nint[64];
-    private DigestLog[] _digests;
-
-    public CheckpointCopies(int levels)
-    {
-        _digests = new DigestLog[levels];
-        for (int level = 0; level < levels; level++)
-        {
-            _digests[level] = new DigestLog();
-        }
-    }
+    private DigestLog[] _digests = [.. Enumerable.Range(0, levels).Select(_ => new DigestLog())];
 
     public SeqNum Number { get; set; }
 

@@ -50,7 +50,6 @@ public static class ContentDigest
         return Combine(prefix, HeadOf(content), blocks);
     }
 
-    /// <summary>How many blocks a string has.</summary>
     internal static int BlocksIn(int contentBytes)
     {
         BfsAssert.That(contentBytes <= BulkLimits.MaxOperationBytes);
@@ -72,8 +71,6 @@ public static class ContentDigest
         prefix.CopyTo(input);
         head.CopyTo(input[prefix.Length..]);
         digests.CopyTo(input[(prefix.Length + head.Length)..]);
-        Digest digest = default;
-        Sha256.Hash(input, MemoryMarshal.AsBytes(new Span<Digest>(ref digest)));
-        return digest;
+        return Sha256.Of(input);
     }
 }

@@ -19,7 +19,6 @@ internal static class PageDigests
     /// </summary>
     private const int MinInLanes = 8;
 
-    /// <summary>The digests of contiguous pages.</summary>
     public static void Of(ReadOnlySpan<byte> pages, Span<Digest> digests)
     {
         BfsAssert.That(pages.Length == digests.Length * PagedState.PageBytes);

@@ -32,7 +32,6 @@ internal sealed unsafe class PageSet : IDisposable
         }
     }
 
-    /// <summary>How many pages are in it.</summary>
     public long Count { get; private set; }
 
     public bool Contains(long page) => (_levels[0][page >> WordBits] & Bit(page)) != 0;

@@ -43,7 +43,6 @@ internal sealed unsafe class PartitionTree : IDisposable
 
     public int PageLevel => _layout.PageLevel;
 
-    /// <summary>How many nodes a level has.</summary>
     public long NodesAt(int level) => _layout.NodesAt(level);
 
     public Digest this[int level, long index]
@@ -84,11 +83,9 @@ internal sealed unsafe class PartitionTree : IDisposable
         return page + size;
     }
 
-    public static long ParentOf(long index) => TreeLayout.ParentOf(index);
-
     /// <summary>The digest of a page's content: zero for a page of zeros.</summary>
     public static Digest PageDigest(ReadOnlySpan<byte> page) =>
-        page.IndexOfAnyExcept((byte)0) < 0 ? default : Hash(page);
+        page.IndexOfAnyExcept((byte)0) < 0 ? default : Sha256.Of(page);
 
     /// <summary>
     /// The digest of an interior node from its 64 children, 32 bytes each; children that do not exist are zero.
@@ -111,7 +108,7 @@ internal sealed unsafe class PartitionTree : IDisposable
         BinaryPrimitives.WriteInt32LittleEndian(buffer, depth);
         BinaryPrimitives.WriteUInt64LittleEndian(buffer[sizeof(uint)..], (ulong)index);
         children.CopyTo(buffer[PrefixBytes..]);
-        return Hash(buffer);
+        return Sha256.Of(buffer);
     }
 
     /// <summary>Continues in a larger layout, with the same digests.</summary>
@@ -212,12 +209,5 @@ internal sealed unsafe class PartitionTree : IDisposable
             throw _stored.Reject();
         }
         _verified!.Add(FamilyOf(offset));
-    }
-
-    private static Digest Hash(ReadOnlySpan<byte> bytes)
-    {
-        Digest digest = default;
-        Sha256.Hash(bytes, MemoryMarshal.AsBytes(new Span<Digest>(ref digest)));
-        return digest;
     }
 }

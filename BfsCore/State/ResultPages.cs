@@ -31,10 +31,8 @@ public sealed class ResultPages
         _firstPage = startBytes / PagedState.PageBytes;
     }
 
-    /// <summary>Blocks of results whose digests were known.</summary>
     internal long BlocksKnown { get; private set; }
 
-    /// <summary>Blocks of results that had to be hashed.</summary>
     internal long BlocksHashed { get; private set; }
 
     /// <summary>
@@ -61,7 +59,6 @@ public sealed class ResultPages
         _references[_count++] = (resultOffset, page);
     }
 
-    /// <summary>Discards the references of the previous result.</summary>
     internal void Clear() => _count = 0;
 
     /// <summary>Copies the referenced pages into the result, as far as they are needed.</summary>

@@ -50,7 +50,7 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
             for (; count < pages.Length && page >= 0; page = NextPossiblyUsed(page + 1))
             {
                 verifier?.Verify(page);
-                families.Add(PartitionTree.ParentOf(page));
+                families.Add(TreeLayout.ParentOf(page));
                 pages[count++] = page;
             }
             damaged += hasher.RehashPages(pages[..count], unsaved.Dirty);
@@ -97,7 +97,7 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
             memory.Page(page).Clear();
             tree[tree.PageLevel, page] = default;
             unsaved.Dirty.Add(page);
-            families.Add(PartitionTree.ParentOf(page));
+            families.Add(TreeLayout.ParentOf(page));
         }
         memory.ClearDamage();
         hasher.RehashFamilies(families);

@@ -45,7 +45,7 @@ internal sealed unsafe class TreeHasher(PageMemory memory, PartitionTree tree, W
         tree[tree.PageLevel, page] = PartitionTree.PageDigest(memory.Page(page));
         for (int level = tree.PageLevel - 1; level >= 0; level--)
         {
-            page = PartitionTree.ParentOf(page);
+            page = TreeLayout.ParentOf(page);
             tree[level, page] = tree.Compute(level, page);
         }
     }
@@ -60,7 +60,7 @@ internal sealed unsafe class TreeHasher(PageMemory memory, PartitionTree tree, W
             for (long index = changed.Next(0); index >= 0; index = changed.Next(index + 1))
             {
                 tree[level, index] = tree.Compute(level, index);
-                above.Add(PartitionTree.ParentOf(index));
+                above.Add(TreeLayout.ParentOf(index));
             }
             if (changed != families)
             {
@@ -113,7 +113,7 @@ internal sealed unsafe class TreeHasher(PageMemory memory, PartitionTree tree, W
         long previous = -1;
         for (int slot = 0; slot < children.Count; slot++)
         {
-            long index = PartitionTree.ParentOf(children.Index(slot));
+            long index = TreeLayout.ParentOf(children.Index(slot));
             if (index != previous)
             {
                 Replace(log, level, index, tree.Compute(level, index));

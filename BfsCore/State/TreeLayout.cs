@@ -64,10 +64,8 @@ internal sealed class TreeLayout
 
     public long SizeBytes { get; }
 
-    /// <summary>How many nodes a level has.</summary>
     public long NodesAt(int level) => _nodes[level];
 
-    /// <summary>The offset of a node's digest.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public long OffsetOf(int level, long index) => _starts[level] + (index * Digest.SizeBytes);
 

@@ -155,7 +155,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         string image = Path.Combine(Cluster.Files.Replica(new ReplicaId(2)), "state.image");
         Cluster.Work(drive, $"head -c 4096 /dev/urandom >> '{image}'");
         string output = Bfs("recover", "2");
-        Assert.Contains("fetched anew", output);
+        Assert.Contains("fetched again", output);
         Assert.Single(Directory.GetDirectories(Cluster.Files.Evidence(new ReplicaId(2)), "state-*"));
         Assert.Equal(before, Cluster.Work(drive, "sha256sum < file"));
         Cluster.PassCheckpoint(drive);

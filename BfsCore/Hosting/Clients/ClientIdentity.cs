@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using BfsCore.Crypto;
 
 namespace BfsCore.Hosting.Clients;
@@ -8,7 +9,7 @@ namespace BfsCore.Hosting.Clients;
 internal sealed class ClientIdentity : IDisposable
 {
     /// <summary>The clients that this process uses: the kernel's lock excludes only other processes.</summary>
-    private static readonly HashSet<string> s_taken = [];
+    private static readonly ConcurrentDictionary<string, bool> s_taken = [];
 
     private readonly string _path;
     private readonly IDisposable? _lock;
@@ -63,12 +64,9 @@ internal sealed class ClientIdentity : IDisposable
     private static ClientIdentity? TryTake(ClusterDirectory directory, ClusterConfig config, ClientId id)
     {
         string path = directory.ClientLock(id);
-        lock (s_taken)
+        if (!s_taken.TryAdd(path, true))
         {
-            if (!s_taken.Add(path))
-            {
-                return null;
-            }
+            return null;
         }
         IDisposable? taken = null;
         try
@@ -91,9 +89,6 @@ internal sealed class ClientIdentity : IDisposable
     private static void Release(string path, IDisposable? taken)
     {
         taken?.Dispose();
-        lock (s_taken)
-        {
-            s_taken.Remove(path);
-        }
+        s_taken.TryRemove(path, out _);
     }
 }

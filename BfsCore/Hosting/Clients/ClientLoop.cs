@@ -22,7 +22,6 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
     private long _losses;
     private int _isWoken;
 
-    /// <summary>The failure that has ended the loop.</summary>
     private volatile Exception? _failure;
 
     public ClientLoop(ClusterDirectory directory, ClusterConfig config, ClientIdentity identity)
@@ -165,7 +164,6 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
         }
     }
 
-    /// <summary>An operation and its completion source.</summary>
     private sealed class Invocation : TaskCompletionSource<byte[]>
     {
         private readonly CancellationTokenRegistration _registration;

@@ -350,7 +350,13 @@ public static class ClusterFile
         json.WriteNumber("datagramBytes", config.DatagramBytes);
         json.WriteString("multicastGroup", config.MulticastGroup);
         json.WriteString("encryption", JsonNamingPolicy.CamelCase.ConvertName(config.Encryption.ToString()));
-        WriteReplicas(json, config);
+        WriteObjects(json, "replicas", config.Founding.Replicas, replica =>
+        {
+            json.WriteNumber("id", replica.Id.Value);
+            json.WriteString("host", replica.Host);
+            json.WriteNumber("port", replica.Port);
+            json.WriteBase64String("publicKey", replica.PublicKey.Span);
+        });
         WriteClients(json, config);
         json.WriteEndObject();
     }
@@ -367,16 +373,13 @@ public static class ClusterFile
         json.WriteEndArray();
     }
 
-    private static void WriteReplicas(Utf8JsonWriter json, ClusterConfig config)
+    private static void WriteObjects<T>(Utf8JsonWriter json, string name, IEnumerable<T> items, Action<T> writeFields)
     {
-        json.WriteStartArray("replicas");
-        foreach (ReplicaInfo replica in config.Founding.Replicas)
+        json.WriteStartArray(name);
+        foreach (T item in items)
         {
             json.WriteStartObject();
-            json.WriteNumber("id", replica.Id.Value);
-            json.WriteString("host", replica.Host);
-            json.WriteNumber("port", replica.Port);
-            json.WriteBase64String("publicKey", replica.PublicKey.Span);
+            writeFields(item);
             json.WriteEndObject();
         }
         json.WriteEndArray();
@@ -390,15 +393,11 @@ public static class ClusterFile
             json.WriteBase64String("administrator", only.PublicKey.Span);
             return;
         }
-        json.WriteStartArray("administrators");
-        foreach (Administrator administrator in administrators.Keys)
+        WriteObjects(json, "administrators", administrators.Keys, administrator =>
         {
-            json.WriteStartObject();
             json.WriteString("name", administrator.Name);
             json.WriteBase64String("publicKey", administrator.PublicKey.Span);
-            json.WriteEndObject();
-        }
-        json.WriteEndArray();
+        });
         json.WriteNumber("signatures", administrators.Threshold);
     }
 
@@ -409,10 +408,8 @@ public static class ClusterFile
             json.WriteNumber("spareClients", config.Founding.Clients.Count(IsSpare));
             WriteAdministrators(json, config.Founding.Administrators);
         }
-        json.WriteStartArray("clients");
-        foreach (ClientInfo client in config.Founding.Clients.Where(c => !IsSpare(c)))
+        WriteObjects(json, "clients", config.Founding.Clients.Where(c => !IsSpare(c)), client =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", client.Id.Value);
             json.WriteString("name", client.Name);
             json.WriteBoolean("rootSquash", client.RootSquash);
@@ -423,8 +420,6 @@ public static class ClusterFile
                 WriteNumbers(json, "allowedGids", client.AllowedGids);
             }
             json.WriteBase64String("publicKey", client.PublicKey.Span);
-            json.WriteEndObject();
-        }
-        json.WriteEndArray();
+        });
     }
 }

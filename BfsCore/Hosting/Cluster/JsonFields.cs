@@ -32,7 +32,7 @@ internal sealed class JsonFields
     {
         JsonElement value = Take(name);
         return value.ValueKind == JsonValueKind.String
-            ? value.GetString()! : throw Problem(Name(name), "must be a string");
+            ? value.GetString()! : throw Invalid(name, "must be a string");
     }
 
     /// <summary>Null or absent gives null.</summary>
@@ -61,31 +61,29 @@ internal sealed class JsonFields
         }
         int number = Number(name);
         return number >= min && number <= max
-            ? number : throw Problem(Name(name), $"must be from {min} to {max}, not {number}");
+            ? number : throw Invalid(name, $"must be from {min} to {max}, not {number}");
     }
 
     public long LongNumber(string name, long absent)
     {
-        if (!_fields.ContainsKey(name))
+        if (!_fields.Remove(name, out JsonElement value))
         {
             return absent;
         }
-        JsonElement value = Take(name);
         return value.ValueKind == JsonValueKind.Number && value.TryGetInt64(out long number)
             ? number
-            : throw Problem(Name(name), $"must be a whole number, not {value.GetRawText()}");
+            : throw Invalid(name, $"must be a whole number, not {value.GetRawText()}");
     }
 
     public bool Flag(string name, bool absent)
     {
-        if (!_fields.ContainsKey(name))
+        if (!_fields.Remove(name, out JsonElement value))
         {
             return absent;
         }
-        JsonElement value = Take(name);
         return value.ValueKind is JsonValueKind.True or JsonValueKind.False
             ? value.GetBoolean()
-            : throw Problem(Name(name), "must be true or false");
+            : throw Invalid(name, "must be true or false");
     }
 
     public byte[] Base64(string name)
@@ -93,7 +91,7 @@ internal sealed class JsonFields
         JsonElement value = Take(name);
         return value.ValueKind == JsonValueKind.String && value.TryGetBytesFromBase64(out byte[]? bytes)
             ? bytes
-            : throw Problem(Name(name), "must be a string of base64");
+            : throw Invalid(name, "must be a string of base64");
     }
 
     public IReadOnlyList<T> Objects<T>(string name, Func<JsonFields, T> read) =>
@@ -123,11 +121,10 @@ internal sealed class JsonFields
     {
         foreach (string name in _fields.Keys)
         {
-            throw Problem(Name(name), "is not a known field; remove it, or correct its spelling");
+            throw Invalid(name, "is not a known field; remove it, or correct its spelling");
         }
     }
 
-    /// <summary>A problem with one of the fields.</summary>
     public FormatException Invalid(string name, string problem) => Problem(Name(name), problem);
 
     private JsonElement.ArrayEnumerator Elements(string name)
@@ -135,11 +132,11 @@ internal sealed class JsonFields
         JsonElement value = Take(name);
         return value.ValueKind == JsonValueKind.Array
             ? value.EnumerateArray()
-            : throw Problem(Name(name), "must be a list [ ... ]");
+            : throw Invalid(name, "must be a list [ ... ]");
     }
 
     private JsonElement Take(string name) =>
-        _fields.Remove(name, out JsonElement value) ? value : throw Problem(Name(name), "is missing");
+        _fields.Remove(name, out JsonElement value) ? value : throw Invalid(name, "is missing");
 
     private static int ToNumber(string name, JsonElement value) =>
         value.ValueKind == JsonValueKind.Number && value.TryGetInt32(out int number)

@@ -1,8 +1,5 @@
 using System.Buffers.Binary;
-using System.Diagnostics;
 using System.Net;
-using System.Net.Sockets;
-using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -16,8 +13,6 @@ public static class LocalCluster
 
     /// <summary>Up to port 26 999, below the kernel's ephemeral ports.</summary>
     private const int PortRanges = 200;
-
-    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
     private static readonly TimeSpan CreationTimeout = TimeSpan.FromSeconds(30);
     private static readonly Lock s_founding = new();
@@ -45,9 +40,11 @@ public static class LocalCluster
         {
             if (!File.Exists(cluster.ClusterFile))
             {
-                Directory.CreateDirectory(cluster.Path, OwnerOnly);
+                ClusterFounder.MakePrivate(cluster.Path);
                 Directory.CreateDirectory(cluster.Run);
-                using IDisposable turn = AwaitTurn(cluster);
+                using ProcessLock turn = ProcessLock.TryTake(cluster.StartLock, CreationTimeout)
+                    ?? throw new IOException($"{cluster.Path}: another process has been making this cluster for "
+                        + $"{CreationTimeout.TotalSeconds} s");
                 if (!File.Exists(cluster.ClusterFile))
                 {
                     return ClusterFounder.Create(cluster, plan with { BasePort = FindPort(cluster, plan.Replicas) });
@@ -63,20 +60,6 @@ public static class LocalCluster
     /// <summary>The plan of the smallest cluster that tolerates one such fault, with 1 GiB.</summary>
     public static ClusterPlan PlanFor(FaultModel faults) =>
         new() { Tolerates = faults, Replicas = faults.MinReplicas(), ServiceStateBytes = 1L << 30 };
-
-    [SupportedOSPlatform("linux")]
-    private static ProcessLock AwaitTurn(ClusterDirectory cluster)
-    {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < CreationTimeout; Thread.Sleep(10))
-        {
-            if (ProcessLock.TryTake(cluster.StartLock) is { } turn)
-            {
-                return turn;
-            }
-        }
-        throw new IOException(
-            $"{cluster.Path}: another process has been making this cluster for {CreationTimeout.TotalSeconds} s");
-    }
 
     /// <summary>
     /// Finds ports that are free now. The search starts at a hash of the directory, so that two clusters created while
@@ -96,17 +79,5 @@ public static class LocalCluster
         throw new ClusterFileException($"there are no {replicas} free UDP ports in a row from {LowestPort} on");
     }
 
-    private static bool IsFree(int port)
-    {
-        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
-        try
-        {
-            socket.Bind(new IPEndPoint(IPAddress.Loopback, port));
-            return true;
-        }
-        catch (SocketException)
-        {
-            return false;
-        }
-    }
+    private static bool IsFree(int port) => Net.ReplicaAddresses.CanBindTo(new IPEndPoint(IPAddress.Loopback, port));
 }

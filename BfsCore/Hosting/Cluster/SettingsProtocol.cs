@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 
@@ -44,17 +43,14 @@ internal static class SettingsProtocol
     /// <param name="report">From <see cref="Encode"/>.</param>
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, ReadOnlySpan<byte> report)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
-        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        MonitorProtocol.Begin(message, Answer, SizeBytes, nonce, id);
         report.CopyTo(message[TextOffset..]);
     }
 
     /// <summary>Accepts any bytes; null unless they answer the query with that nonce.</summary>
     public static SettingsReport? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId)
     {
-        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) || nonce != expectedNonce
-            || BinaryPrimitives.ReadInt32LittleEndian(message[16..]) != expectedId.Value)
+        if (!MonitorProtocol.IsAnswer(message, Answer, SizeBytes, expectedNonce, expectedId))
         {
             return null;
         }
@@ -63,11 +59,8 @@ internal static class SettingsProtocol
             ? new SettingsReport(fixedFields, tunable) : null;
     }
 
-    private static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
-    }
+    private static void WriteQuery(Span<byte> message, ulong nonce) =>
+        MonitorProtocol.Begin(message, Query, SizeBytes, nonce);
 
     /// <summary>The text ends up in messages, so only plain characters are accepted.</summary>
     private static OrderedDictionary<string, string>? ReadFields(string text)

@@ -22,8 +22,7 @@ internal sealed class FoundingProtocol(byte[] secret)
             (message, nonce) => Write(message, Query, nonce, new byte[FounderCard.SizeBytes]),
             (ReadOnlySpan<byte> message, ulong nonce, out FounderCard? card) =>
             {
-                card = MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong answered)
-                    && answered == nonce
+                card = MonitorProtocol.IsAnswer(message, Answer, SizeBytes, nonce)
                     ? FounderCard.Read(invitation, replica.Id, _cipher.Open(message, HeaderBytes)) : null;
                 return card is not null;
             });

@@ -50,8 +50,7 @@ internal static class WelcomeProtocol
 
     public static void WriteQuery(Span<byte> message, ulong nonce, UInt128 tag, int offset)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, QueryBytes, nonce);
+        MonitorProtocol.Begin(message, Query, QueryBytes, nonce);
         BinaryPrimitives.WriteUInt128LittleEndian(message[HeaderBytes..], tag);
         BinaryPrimitives.WriteInt32LittleEndian(message[OffsetAt..], offset);
     }
@@ -91,9 +90,7 @@ internal static class WelcomeProtocol
     public static WelcomePart? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce,
         Func<byte[], JoinCipher?> cipherFor)
     {
-        if (message.Length < HeaderBytes
-            || !MonitorProtocol.TryReadHeader(message, Answer, message.Length, out ulong nonce)
-            || nonce != expectedNonce)
+        if (message.Length < HeaderBytes || !MonitorProtocol.IsAnswer(message, Answer, message.Length, expectedNonce))
         {
             return null;
         }

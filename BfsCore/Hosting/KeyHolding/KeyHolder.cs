@@ -129,7 +129,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         byte[] greeting = [.. KeyHolderProtocol.Greeting, .. publicKey];
         socket.Send(greeting);
         Span<byte> header = stackalloc byte[KeyHolderProtocol.HeaderBytes];
-        while (TryReceive(socket, header))
+        while (socket.TryFill(header))
         {
             if (!KeyHolderProtocol.TryReadCall(header, out KeyHolderCall call, out int size))
             {
@@ -137,7 +137,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
                 return;
             }
             Span<byte> argument = _argument.AsSpan(0, size);
-            if (!TryReceive(socket, argument))
+            if (!socket.TryFill(argument))
             {
                 return;
             }
@@ -186,19 +186,5 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         }
         signer.Sign(message, result[..KeyHolderProtocol.SignatureBytes]);
         return KeyHolderProtocol.SignatureBytes;
-    }
-
-    private static bool TryReceive(Socket socket, Span<byte> bytes)
-    {
-        while (bytes.Length > 0)
-        {
-            int length = socket.Receive(bytes);
-            if (length == 0)
-            {
-                return false;
-            }
-            bytes = bytes[length..];
-        }
-        return true;
     }
 }

@@ -117,7 +117,7 @@ public sealed class KeyHolderClient : ISigner, IDisposable
         {
             KeyHolderProtocol.WriteHeader(_call, (byte)call, argument.Length);
             argument.CopyTo(_call.AsSpan(KeyHolderProtocol.HeaderBytes));
-            SendAll(_call.AsSpan(0, KeyHolderProtocol.HeaderBytes + argument.Length));
+            _socket.SendAll(_call.AsSpan(0, KeyHolderProtocol.HeaderBytes + argument.Length));
             ReceiveAll(_socket, _header);
             if (!KeyHolderProtocol.TryReadResult(_header, result.Length, out bool done))
             {
@@ -135,24 +135,11 @@ public sealed class KeyHolderClient : ISigner, IDisposable
         }
     }
 
-    private void SendAll(ReadOnlySpan<byte> bytes)
-    {
-        while (bytes.Length > 0)
-        {
-            bytes = bytes[_socket.Send(bytes)..];
-        }
-    }
-
     private static void ReceiveAll(Socket socket, Span<byte> bytes)
     {
-        while (bytes.Length > 0)
+        if (!socket.TryFill(bytes))
         {
-            int length = socket.Receive(bytes);
-            if (length == 0)
-            {
-                throw new EndOfStreamException();
-            }
-            bytes = bytes[length..];
+            throw new EndOfStreamException();
         }
     }
 }

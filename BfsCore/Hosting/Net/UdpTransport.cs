@@ -98,8 +98,6 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         }
     }
 
-    private SourceAddress Source(SocketAddress address) => _addresses.Encode(address.Buffer.Span[..address.Size]);
-
     /// <summary>The transport of a replica, bound to its address in the cluster file.</summary>
     /// <exception cref="TransportException">No host name resolves, or the port is in use.</exception>
     public static UdpTransport ForReplica(ClusterConfig config, ReplicaId self) =>
@@ -143,21 +141,8 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     public bool CarriesBulk => _streams?.CarriesBulk == true;
 
     /// <summary>How many replicas get multicast datagrams, as far as probes tell.</summary>
-    public int ReachedByMulticast
-    {
-        get
-        {
-            int count = 0;
-            for (int i = 0; i < _replicas.Length; i++)
-            {
-                if (_multicast?.Reaches(i, Environment.TickCount64) == true)
-                {
-                    count++;
-                }
-            }
-            return count;
-        }
-    }
+    public int ReachedByMulticast =>
+        Enumerable.Range(0, _replicas.Length).Count(i => _multicast?.Reaches(i, Environment.TickCount64) == true);
 
     public IPEndPoint LocalEndPoint => _socket.LocalEndPoint;
 
@@ -383,7 +368,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
             return _replicaSources[principal];
         }
         return (_channels?.To(principal)?.Address ?? BundleFor(principal)?.To) is { } address
-            ? Source(address) : default;
+            ? _addresses.Encode(address) : default;
     }
 
     public void Answer(SourceAddress to, ReadOnlySpan<byte> message)
@@ -444,7 +429,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     private void UpdateAddress(int replica)
     {
         SocketAddress? address = _endPoints[replica]?.Serialize();
-        _replicaSources[replica] = address is null ? default : Source(address);
+        _replicaSources[replica] = address is null ? default : _addresses.Encode(address);
         if (replica == _self || _faults?.IsCutTo(replica) == true)
         {
             address = null;

@@ -56,6 +56,18 @@ public sealed class ProcessLock : IDisposable
         return new ProcessLock(file);
     }
 
+    /// <summary>The same, but waits for another process to release it.</summary>
+    internal static ProcessLock? TryTake(string path, TimeSpan timeout)
+    {
+        var watch = System.Diagnostics.Stopwatch.StartNew();
+        ProcessLock? taken;
+        while ((taken = TryTake(path)) is null && watch.Elapsed < timeout)
+        {
+            Thread.Sleep(BetweenTriesMillis);
+        }
+        return taken;
+    }
+
     /// <summary>
     /// The process that has the lock; null when none has; 0 when it is not visible in this PID namespace, or is on
     /// another machine.

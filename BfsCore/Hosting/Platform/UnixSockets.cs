@@ -3,7 +3,6 @@ using System.ComponentModel;
 using System.Globalization;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using BfsCore.Hosting.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;

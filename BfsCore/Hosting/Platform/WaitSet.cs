@@ -39,7 +39,6 @@ internal sealed class WaitSet : IDisposable
     public static long ClockMicros =>
         OperatingSystem.IsWindows() ? WindowsWaiting.ClockMicros() : LinuxWaiting.ClockMicros();
 
-    /// <summary>Yields the processor.</summary>
     public static void Yield()
     {
         if (OperatingSystem.IsWindows())
@@ -48,7 +47,7 @@ internal sealed class WaitSet : IDisposable
         }
         else
         {
-            LinuxWaiting.Yield();
+            _ = LibC.Yield();
         }
     }
 
@@ -148,8 +147,6 @@ internal static unsafe class LinuxWaiting
         _ = LibC.GetTime(BootTime, &time);
         return ((long)time.Seconds * 1_000_000) + (time.Nanos / 1000);
     }
-
-    public static void Yield() => _ = LibC.Yield();
 
     public static int Poll(WaitSet.PollFd[] polled, long micros)
     {

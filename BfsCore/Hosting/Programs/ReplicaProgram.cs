@@ -55,14 +55,12 @@ public static class ReplicaProgram
         }
         catch (KeyHolderException e)
         {
-            logger.LogError("{Message}", e.Message);
-            return ReplicaArguments.KeyHolderGone;
+            return Fail(e, ReplicaArguments.KeyHolderGone, logger, channel: null);
         }
         catch (Exception e) when (e is ClusterFileException or ReplicaStartException or TransportException
             or IOException or UnauthorizedAccessException)
         {
-            logger.LogError("{Message}", e.Message);
-            return CannotStart;
+            return Fail(e, CannotStart, logger, channel: null);
         }
         catch (Exception e)
         {
@@ -85,9 +83,7 @@ public static class ReplicaProgram
         }
         catch (UnknownVersionException e)
         {
-            logger.LogError("{Message}", e.Message);
-            channel?.Send(new ControlLine { Kind = ControlLine.Failed, Problem = e.Message });
-            return ReplicaArguments.Outdated;
+            return Fail(e, ReplicaArguments.Outdated, logger, channel);
         }
     }
 
@@ -111,16 +107,19 @@ public static class ReplicaProgram
         }
         catch (IOException e) when (e is not KeyHolderException)
         {
-            logger.LogError("{Message}", e.Message);
-            channel?.Send(new ControlLine { Kind = ControlLine.Failed, Problem = e.Message });
-            return ReplicaArguments.DiskFailed;
+            return Fail(e, ReplicaArguments.DiskFailed, logger, channel);
         }
         catch (ReplicaStartException e)
         {
             // The replica must not continue, and a restart would fail too.
-            logger.LogError("{Message}", e.Message);
-            channel?.Send(new ControlLine { Kind = ControlLine.Failed, Problem = e.Message });
-            return CannotStart;
+            return Fail(e, CannotStart, logger, channel);
         }
+    }
+
+    private static int Fail(Exception failure, int exitCode, ILogger logger, IControlChannel? channel)
+    {
+        logger.LogError("{Message}", failure.Message);
+        channel?.Send(new ControlLine { Kind = ControlLine.Failed, Problem = failure.Message });
+        return exitCode;
     }
 }

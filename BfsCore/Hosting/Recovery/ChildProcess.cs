@@ -31,7 +31,6 @@ internal sealed class ChildProcess : IDisposable
     public Task<int> Ended { get; }
 
     /// <param name="program">A .NET assembly, run by the same runtime as this process.</param>
-    /// <param name="arguments">Its arguments.</param>
     /// <param name="onLine">Called with each line that it writes.</param>
     /// <param name="isMostlyIdle">
     /// The process is mostly idle. It starts a third faster without tiered compilation.
@@ -40,7 +39,7 @@ internal sealed class ChildProcess : IDisposable
     public static ChildProcess Start(string program, IEnumerable<string> arguments, Action<string> onLine,
         bool isMostlyIdle)
     {
-        var start = new ProcessStartInfo(Environment.ProcessPath!)
+        var start = new ProcessStartInfo(Environment.ProcessPath!, [program, .. arguments])
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
@@ -49,10 +48,6 @@ internal sealed class ChildProcess : IDisposable
         start.Environment["DOTNET_TieredCompilation"] = isMostlyIdle ? "0" : "1";
         // The runtime's diagnostics socket would give the private key to any process of this user.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
-        foreach (string argument in (string[])[program, .. arguments])
-        {
-            start.ArgumentList.Add(argument);
-        }
         try
         {
             return new ChildProcess(Process.Start(start)!, onLine);
@@ -77,7 +72,6 @@ internal sealed class ChildProcess : IDisposable
         }
     }
 
-    /// <summary>Closes its standard input.</summary>
     public void CloseInput()
     {
         try

@@ -37,7 +37,6 @@ internal interface IMonitoredReplica
 
     void Send(ControlLine line);
 
-    /// <summary>Stops the replica cleanly.</summary>
     /// <exception cref="MonitorException">It has not exited, or has not saved everything.</exception>
     Task StopAsync();
 }

@@ -1,6 +1,4 @@
-using System.Diagnostics;
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsCore.Hosting.KeyHolding;
 using Microsoft.Extensions.Logging;
@@ -28,8 +26,10 @@ internal static class KeyHolderProgram
         _ = LibC.ControlProcess(SetDumpable, 0, 0, 0, 0);
         ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
         ReplicaStartException.RequireReplica(directory, config, id);
+        string path = directory.KeyHolderLock(id);
         // Two holders with the same counter would issue values twice.
-        using ProcessLock taken = TakeLock(directory.KeyHolderLock(id));
+        using ProcessLock taken = ProcessLock.TryTake(path, LockTimeout) ?? throw new ReplicaStartException(
+            $"a key holder runs already as process {ProcessLock.HolderOf(path)} ({path})");
         using FileSigner signer = FileSigner.ForReplica(directory, config, id);
         byte[] publicKey = config.Replicas[id.Value].PublicKey.ToArray();
         using var holder = new KeyHolder(directory.KeyHolderSocket(id), id, config.N, signer, publicKey, logger);
@@ -52,23 +52,5 @@ internal static class KeyHolderProgram
             }
         }
         holder.Close();
-    }
-
-    private static ProcessLock TakeLock(string path)
-    {
-        var watch = Stopwatch.StartNew();
-        while (true)
-        {
-            if (ProcessLock.TryTake(path) is { } taken)
-            {
-                return taken;
-            }
-            if (watch.Elapsed > LockTimeout)
-            {
-                throw new ReplicaStartException(
-                    $"a key holder runs already as process {ProcessLock.HolderOf(path)} ({path})");
-            }
-            Thread.Sleep(20);
-        }
     }
 }

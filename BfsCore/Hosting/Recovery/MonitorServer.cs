@@ -112,11 +112,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
     {
         try
         {
-            ReadOnlySpan<byte> bytes = Encoding.UTF8.GetBytes(RecoveryJson.Write(line) + "\n");
-            while (bytes.Length > 0)
-            {
-                bytes = bytes[socket.Send(bytes)..];
-            }
+            socket.SendAll(Encoding.UTF8.GetBytes(RecoveryJson.Write(line) + "\n"));
         }
         catch (SocketException)
         {

@@ -29,7 +29,7 @@ public sealed class ProgramManifest
     public IReadOnlyDictionary<string, string> Files => _digests;
 
     /// <summary>Identifies this manifest; hexadecimal.</summary>
-    public string Digest => Hex(SHA256.HashData(Encoding.UTF8.GetBytes(ToText())));
+    public string Digest => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(ToText())));
 
     /// <summary>Computes the digests of what a program in a directory needs to run.</summary>
     /// <exception cref="IOException">A file cannot be read.</exception>
@@ -51,7 +51,7 @@ public sealed class ProgramManifest
     public static string DigestOf(string path)
     {
         using FileStream file = File.OpenRead(path);
-        return Hex(SHA256.HashData(file));
+        return Convert.ToHexStringLower(SHA256.HashData(file));
     }
 
     /// <summary>Reads a manifest; null when there is none, or it is damaged or unreadable.</summary>
@@ -75,17 +75,7 @@ public sealed class ProgramManifest
         return digests.Count == 0 ? null : new ProgramManifest(digests);
     }
 
-    public string ToText()
-    {
-        var text = new StringBuilder();
-        foreach ((string name, string digest) in _digests)
-        {
-            text.Append(digest).Append("  ").Append(name).Append('\n');
-        }
-        return text.ToString();
-    }
-
-    private static string Hex(byte[] bytes) => Convert.ToHexStringLower(bytes);
+    public string ToText() => string.Concat(_digests.Select(file => $"{file.Value}  {file.Key}\n"));
 
     private static bool IsInside(string name) =>
         !Path.IsPathRooted(name) && !name.Contains('\0', StringComparison.Ordinal)

@@ -445,7 +445,6 @@ internal sealed class RecoveryMonitor : IDisposable
         DurableFile.SyncDirectory(_directory.Replica(_id));
     }
 
-    /// <summary>Handles a line from the replica.</summary>
     private void OnLine(ControlLine line)
     {
         if (line.Kind == ControlLine.Failed)

@@ -83,7 +83,6 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         }
     }
 
-    /// <summary>Runs the recovery to completion.</summary>
     /// <param name="isRestarted">An earlier monitor began it, and the replica has been restarted already.</param>
     /// <param name="cancellation">The replica is to be stopped.</param>
     public async Task<RecoveryRecord> RunAsync(RecoveryCause cause, bool isRestarted, CancellationToken cancellation)
@@ -196,7 +195,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         }
         string? aside = new StateArchive(directory, id).SetAside();
         _record = _record with { StateSetAside = aside };
-        Report($"replica {id.Value} cannot start with its state, which is kept in {aside} and fetched anew");
+        Report($"replica {id.Value} cannot start with its state, which is kept in {aside} and fetched again");
     }
 
     private void Report(string text)

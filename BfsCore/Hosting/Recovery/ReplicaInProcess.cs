@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 using System.Runtime.Versioning;
 using BfsCore.Hosting.Recovery;
@@ -16,7 +17,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(100);
 
     /// <summary>The replicas running in this process: POSIX locks exclude only other processes.</summary>
-    private static readonly HashSet<string> s_running = [];
+    private static readonly ConcurrentDictionary<string, bool> s_running = [];
 
     private readonly Lock _lock = new();
     private RunningReplica? _replica;
@@ -43,12 +44,9 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
     public async Task RunAsync(CancellationToken cancellation)
     {
         string path = directory.Replica(id);
-        lock (s_running)
+        if (!s_running.TryAdd(path, true))
         {
-            if (!s_running.Add(path))
-            {
-                throw new ReplicaStartException($"replica {id.Value} of {directory.Path} runs in this process already");
-            }
+            throw new ReplicaStartException($"replica {id.Value} of {directory.Path} runs in this process already");
         }
         try
         {
@@ -63,10 +61,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         }
         finally
         {
-            lock (s_running)
-            {
-                s_running.Remove(path);
-            }
+            s_running.TryRemove(path, out _);
         }
         if (_failure is not null)
         {
@@ -117,8 +112,6 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         }
     }
 
-    void IMonitoredReplica.Send(ControlLine line) => Send(line);
-
     void IControlChannel.Attach(EventLoop loop, Action<ControlLine> onLine)
     {
         lock (_lock)
@@ -143,7 +136,8 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
 
     public void Dispose() => _replica?.Dispose();
 
-    private void Send(ControlLine line)
+    /// <summary>To the replica.</summary>
+    public void Send(ControlLine line)
     {
         lock (_lock)
         {

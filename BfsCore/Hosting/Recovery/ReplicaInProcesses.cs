@@ -35,7 +35,8 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         {
             StartHolder();
         }
-        (_booted, _running, _ending) = (NewSource(), new(TaskCreationOptions.RunContinuationsAsynchronously), false);
+        _booted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        (_running, _ending) = (new(TaskCreationOptions.RunContinuationsAsynchronously), false);
         _replica?.Dispose();
         List<string> arguments = ["run", "--monitored", .. Common];
         if (recover)
@@ -172,6 +173,4 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
             OnUnexpectedEnd?.Invoke(code);
         }
     }
-
-    private static TaskCompletionSource NewSource() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 }

@@ -50,7 +50,6 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
         (_quietSeconds, _count) = (isQuiet ? _quietSeconds + 1 : 0, _damage?.Count ?? 0);
     }
 
-    /// <summary>Ends the incident.</summary>
     /// <returns>Its evidence; null if there was none.</returns>
     public PageEvidence? End()
     {

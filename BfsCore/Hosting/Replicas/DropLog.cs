@@ -1,4 +1,3 @@
-using BfsCore.Hosting.Net;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 
@@ -20,11 +19,11 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
     private const int UsualBadMacs = 1000;
 
     private readonly Tally[] _tallies =
-        [.. Enum.GetValues<DropReason>().Select(reason => new Tally(reason, config.N + config.Clients.Count + 1))];
+        [.. Enum.GetValues<DropReason>().Select(reason => new Tally(reason, config.PrincipalCount + 1))];
     private long _period;
 
     /// <summary>Senders are indexed as replicas, then clients, then this one for all others.</summary>
-    private int Unknown => config.N + config.Clients.Count;
+    private int Unknown => config.PrincipalCount;
 
     public void Count(DropReason reason, int? sender) => _tallies[(int)reason].InPeriod[IndexOf(sender)]++;
 

@@ -1,5 +1,3 @@
-using BfsCore.Crypto;
-
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>

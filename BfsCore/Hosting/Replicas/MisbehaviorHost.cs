@@ -39,7 +39,8 @@ internal sealed class MisbehaviorHost : IStatusQuery
         }
         if (_saving.IsCompleted && !(_saving.Result && _saved.SequenceEqual(_testimony.Claims)))
         {
-            Save(_saved = _testimony.Claims, now);
+            IReadOnlyList<Claim> claims = _saved = _testimony.Claims;
+            _saving = Task.Run(() => _file.TrySave(claims, now));
         }
     }
 
@@ -54,7 +55,4 @@ internal sealed class MisbehaviorHost : IStatusQuery
         _network.Answer(source, answer);
         return true;
     }
-
-    private void Save(IReadOnlyList<Claim> claims, long nowNanos) =>
-        _saving = Task.Run(() => _file.TrySave(claims, nowNanos));
 }

@@ -23,7 +23,6 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
     /// <summary>The first <see cref="MaxPages"/> pages, in the order in which they were found.</summary>
     public IReadOnlyList<long> Pages => _pages;
 
-    /// <summary>The number of all damaged pages.</summary>
     public long Count { get; private set; }
 
     /// <summary>How they were found, in a word.</summary>
@@ -64,7 +63,6 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
         }
     }
 
-    /// <summary>Closes the file.</summary>
     public void Close()
     {
         try

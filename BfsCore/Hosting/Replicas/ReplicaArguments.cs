@@ -44,7 +44,6 @@ internal sealed record ReplicaArguments(Role Role, string Cluster, ReplicaId Id)
     /// <summary>Exit code: a bug.</summary>
     public const int Failed = 70;
 
-    /// <param name="program">The program's name.</param>
     public static string Usage(string program) => $"""
         Usage: {program} monitor --cluster DIR --id N --manifest DIGEST
                {program} keyholder --cluster DIR --id N
@@ -118,12 +117,11 @@ internal sealed record ReplicaArguments(Role Role, string Cluster, ReplicaId Id)
             {
                 cluster = args[i];
             }
-            if (args[i - 1] == "--manifest")
+            else if (args[i - 1] == "--manifest")
             {
                 manifest = args[i];
             }
-            if (args[i - 1] == "--id"
-                && !int.TryParse(args[i], NumberStyles.None, CultureInfo.InvariantCulture, out id))
+            else if (!int.TryParse(args[i], NumberStyles.None, CultureInfo.InvariantCulture, out id))
             {
                 error = $"--id needs a replica's number, not '{args[i]}'";
                 return null;

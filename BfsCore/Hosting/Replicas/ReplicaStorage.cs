@@ -79,7 +79,6 @@ internal sealed class ReplicaStorage : IDisposable
 
     public PagedState Pages => _file.State;
 
-    /// <summary>The write-ahead log.</summary>
     public IVoteLog Votes => _log;
 
     /// <summary>
@@ -89,7 +88,6 @@ internal sealed class ReplicaStorage : IDisposable
     public bool MayHaveLostVotes =>
         _votes!.IsEmpty || _votes.MayHaveLostItsEnd || (_recovers && _votes.IsOfEarlierBoot);
 
-    /// <summary>Replays the log into the replica.</summary>
     /// <returns>What is wrong with the log, already logged; or null.</returns>
     public string? ReplayLog(Replica replica)
     {

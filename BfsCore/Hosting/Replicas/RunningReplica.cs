@@ -140,7 +140,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
                         KeyHolderTimeout)
                     : _ownSigner = FileSigner.ForReplica(directory, _config, id);
                 FileStableStore store = ReadState(() =>
-                    new FileStableStore(directory.StableStore(id), _config.N + _config.Clients.Count));
+                    new FileStableStore(directory.StableStore(id), _config.PrincipalCount));
                 _keyCounters = new KeyCounterAnswers(_config, id, store, signer);
                 LyingNetwork? liar = _testFaults ? new LyingNetwork(_transport, _config, logger) : null;
                 INetwork network = (INetwork?)liar ?? _transport;
@@ -207,11 +207,11 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             });
             throw;
         }
-        _queries.Add(new HostQueries(id, _config.N, _transport, _loop, _replica, _speaks));
+        _queries.Add(new HostQueries(id, _config.N, _transport, _loop, _replica, _speaks, _counters,
+            _saver.SyncLatency));
         _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
         _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
         _queries.Add(new SettingsQuery(id, _transport, () => _replica?.Applied ?? _config));
-        _queries.Add(new LatencyAnswers(id, _transport, _counters, _saver.SyncLatency));
         _monitor = channel is null ? null : new(channel, _loop, _replica, _damage, Describe, logger);
         _changes = new ChangeWatch(directory, id, _config, logger);
         _heardMicros = new long[_config.N];

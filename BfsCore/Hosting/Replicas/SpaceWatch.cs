@@ -45,7 +45,6 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     private long SaveThresholdBytes =>
         Math.Min(Math.Max(FreeBytes / UnsavedPart, MinThresholdBytes), host.SaveAfterBytes);
 
-    /// <summary>It is time to save.</summary>
     public bool IsSaveDue => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > SaveThresholdBytes || IsLogLong;
 
     /// <summary>It is time to rotate the log.</summary>

@@ -86,7 +86,6 @@ internal sealed class StateSaver
     /// <summary>The backoff after a failed save has passed.</summary>
     public bool IsTimeToTry => _system.NowMillis >= _retryMillis;
 
-    /// <summary>The number of completed saves.</summary>
     public long Saves { get; private set; }
 
     /// <summary>Called on the server's thread when a background save has ended, successfully or not.</summary>

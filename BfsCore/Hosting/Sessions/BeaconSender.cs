@@ -1,5 +1,3 @@
-using BfsCore.Hosting;
-
 namespace BfsCore.Hosting.Sessions;
 
 /// <summary>

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting;
 
 namespace BfsCore.Hosting.Sessions;
 
@@ -48,8 +47,7 @@ internal static class SessionProtocol
     public static void WriteQuery(Span<byte> message, ulong nonce, int offset, ulong id, ReadOnlySpan<byte> ticket,
         ReportKind kind = ReportKind.Sessions)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, (ushort)kind, SizeBytes, nonce);
+        MonitorProtocol.Begin(message, (ushort)kind, SizeBytes, nonce);
         BinaryPrimitives.WriteInt32LittleEndian(message[BodyAt..], offset);
         BinaryPrimitives.WriteUInt64LittleEndian(message[IdAt..], id);
         ticket.CopyTo(message[TicketAt..]);
@@ -76,15 +74,14 @@ internal static class SessionProtocol
 
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReadOnlySpan<byte> report, int offset)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
+        MonitorProtocol.Begin(message, Answer, SizeBytes, nonce);
         BinaryPrimitives.WriteInt32LittleEndian(message[BodyAt..], report.Length);
         report.Slice(offset, Math.Min(ChunkBytes, report.Length - offset)).CopyTo(message[ChunkAt..]);
     }
 
     /// <summary>Any bytes are allowed; null unless they answer the query with that nonce.</summary>
     public static (int ReportBytes, byte[] Chunk)? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce) =>
-        MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) && nonce == expectedNonce
+        MonitorProtocol.IsAnswer(message, Answer, SizeBytes, expectedNonce)
         && BinaryPrimitives.ReadInt32LittleEndian(message[BodyAt..]) is > 0 and var size
             ? (size, message[ChunkAt..].ToArray()) : null;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
-using BfsCore.Hosting;
 
 namespace BfsCore.Hosting.Sessions;
 

@@ -38,11 +38,8 @@ public static class BuildProtocol
     private const ushort Answer = 7;
 
     /// <param name="message">Of <see cref="SizeBytes"/>.</param>
-    public static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
-    }
+    public static void WriteQuery(Span<byte> message, ulong nonce) =>
+        MonitorProtocol.Begin(message, Query, SizeBytes, nonce);
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
         MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce);
@@ -50,9 +47,7 @@ public static class BuildProtocol
     /// <param name="message">Of <see cref="SizeBytes"/>.</param>
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, in BuildReport report)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
-        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        MonitorProtocol.Begin(message, Answer, SizeBytes, nonce, id);
         BinaryPrimitives.WriteInt32LittleEndian(message[20..], report.Speaks);
         BinaryPrimitives.WriteInt32LittleEndian(message[24..], report.InForce ?? -1);
         Encoding.ASCII.GetBytes(report.Build.AsSpan(0, Math.Min(report.Build.Length, SizeBytes - NameAt)),
@@ -64,8 +59,7 @@ public static class BuildProtocol
         out BuildReport report)
     {
         report = default;
-        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) || nonce != expectedNonce
-            || BinaryPrimitives.ReadInt32LittleEndian(message[16..]) != expectedId.Value)
+        if (!MonitorProtocol.IsAnswer(message, Answer, SizeBytes, expectedNonce, expectedId))
         {
             return false;
         }

@@ -33,20 +33,15 @@ internal static class ClockProtocol
                     (report = ReadAnswer(message, nonce, replica.Id, asked, WallNanos)) is not null);
         }));
 
-    public static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
-    }
+    public static void WriteQuery(Span<byte> message, ulong nonce) =>
+        MonitorProtocol.Begin(message, Query, SizeBytes, nonce);
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
         MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce);
 
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, long wallNanos, long agreedNanos)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
-        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        MonitorProtocol.Begin(message, Answer, SizeBytes, nonce, id);
         BinaryPrimitives.WriteInt64LittleEndian(message[24..], wallNanos);
         BinaryPrimitives.WriteInt64LittleEndian(message[32..], agreedNanos);
     }
@@ -57,8 +52,7 @@ internal static class ClockProtocol
     public static ClockReport? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId,
         long askedNanos, long answeredNanos)
     {
-        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) || nonce != expectedNonce
-            || BinaryPrimitives.ReadInt32LittleEndian(message[16..]) != expectedId.Value)
+        if (!MonitorProtocol.IsAnswer(message, Answer, SizeBytes, expectedNonce, expectedId))
         {
             return null;
         }

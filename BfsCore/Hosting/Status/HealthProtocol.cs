@@ -54,9 +54,7 @@ internal static class HealthProtocol
 
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, HealthReport report)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, message.Length, nonce);
-        U32(message, 16, (uint)id.Value);
+        MonitorProtocol.Begin(message, Answer, message.Length, nonce, id);
         message[20] = report.CanProbe ? (byte)1 : (byte)0;
         message[22] = report.CannotGrow ? (byte)1 : (byte)0;
         I64(message, 24, report.WaitedMicros);
@@ -80,8 +78,7 @@ internal static class HealthProtocol
     /// <summary>Accepts any bytes; null unless they answer the query with that nonce.</summary>
     public static HealthReport? ReadAnswer(ReadOnlySpan<byte> message, int n, ulong expectedNonce, ReplicaId expectedId)
     {
-        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeFor(n), out ulong nonce) || nonce != expectedNonce
-            || U32(message, 16) != expectedId.Value)
+        if (!MonitorProtocol.IsAnswer(message, Answer, SizeFor(n), expectedNonce, expectedId))
         {
             return null;
         }
@@ -104,8 +101,7 @@ internal static class HealthProtocol
 
     private static void WriteQuery(Span<byte> message, ulong nonce, long probeAt)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, message.Length, nonce);
+        MonitorProtocol.Begin(message, Query, message.Length, nonce);
         I64(message, 16, probeAt);
     }
 }

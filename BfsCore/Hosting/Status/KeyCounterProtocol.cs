@@ -58,8 +58,7 @@ internal static class KeyCounterProtocol
 
     private static void Write(Span<byte> message, ushort kind, ReplicaId replica, ClientId client, ulong counter)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, kind, SizeBytes, nonce: 0);
+        MonitorProtocol.Begin(message, kind, SizeBytes, nonce: 0);
         U32(message, 16, (uint)replica.Value);
         U32(message, 20, (uint)client.Value);
         U64(message, 24, counter);

@@ -32,11 +32,8 @@ internal static class LatencyProtocol
             WriteQuery, (ReadOnlySpan<byte> message, ulong nonce, out LatencyReport? report) =>
                 (report = ReadAnswer(message, nonce, replica.Id)) is not null)));
 
-    public static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
-    }
+    public static void WriteQuery(Span<byte> message, ulong nonce) =>
+        MonitorProtocol.Begin(message, Query, SizeBytes, nonce);
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
         MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce);
@@ -45,9 +42,7 @@ internal static class LatencyProtocol
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, LatencyHistogram requests,
         LatencyHistogram? syncs)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
-        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        MonitorProtocol.Begin(message, Answer, SizeBytes, nonce, id);
         Write(message[RequestsAt..], requests);
         if (syncs is not null)
         {
@@ -57,8 +52,7 @@ internal static class LatencyProtocol
 
     /// <summary>Accepts any bytes; null unless they answer the query with that nonce.</summary>
     public static LatencyReport? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId) =>
-        MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) && nonce == expectedNonce
-        && BinaryPrimitives.ReadInt32LittleEndian(message[16..]) == expectedId.Value
+        MonitorProtocol.IsAnswer(message, Answer, SizeBytes, expectedNonce, expectedId)
             ? new LatencyReport(Read(message[RequestsAt..]), Read(message[SyncsAt..])) : null;
 
     private static void Write(Span<byte> fields, LatencyHistogram histogram)

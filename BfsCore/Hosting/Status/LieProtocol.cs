@@ -43,7 +43,7 @@ internal static class LieProtocol
         MonitorClient.ExchangeAsync(replica, SizeBytes, timeout,
             (message, nonce) => Write(message, Command, nonce, lies),
             (ReadOnlySpan<byte> message, ulong nonce, out bool done) =>
-                done = MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong echoed) && echoed == nonce);
+                done = MonitorProtocol.IsAnswer(message, Answer, SizeBytes, nonce));
 
     public static bool TryReadCommand(ReadOnlySpan<byte> message, out ulong nonce, out Lies lies)
     {

@@ -21,11 +21,8 @@ public static class LinksProtocol
     public static int SizeFor(int n) => HeaderBytes + (n * LinkBytes);
 
     /// <param name="message">Of <see cref="SizeFor"/> bytes.</param>
-    public static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, message.Length, nonce);
-    }
+    public static void WriteQuery(Span<byte> message, ulong nonce) =>
+        MonitorProtocol.Begin(message, Query, message.Length, nonce);
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, int n, out ulong nonce) =>
         MonitorProtocol.TryReadHeader(message, Query, SizeFor(n), out nonce);
@@ -33,9 +30,7 @@ public static class LinksProtocol
     /// <param name="message">Of <see cref="SizeFor"/> bytes.</param>
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, IReadOnlyList<LinkReport> links)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, message.Length, nonce);
-        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        MonitorProtocol.Begin(message, Answer, message.Length, nonce, id);
         for (int i = 0; i < links.Count; i++)
         {
             Span<byte> link = message.Slice(HeaderBytes + (i * LinkBytes), LinkBytes);
@@ -50,8 +45,7 @@ public static class LinksProtocol
         out LinkReport[] links)
     {
         links = [];
-        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeFor(n), out ulong nonce) || nonce != expectedNonce
-            || BinaryPrimitives.ReadInt32LittleEndian(message[16..]) != expectedId.Value)
+        if (!MonitorProtocol.IsAnswer(message, Answer, SizeFor(n), expectedNonce, expectedId))
         {
             return false;
         }

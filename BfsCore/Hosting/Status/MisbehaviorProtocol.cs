@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using BfsCore.Messages.Misbehavior;
 
 namespace BfsCore.Hosting;
@@ -26,11 +25,8 @@ internal static class MisbehaviorProtocol
             WriteQuery, (ReadOnlySpan<byte> message, ulong nonce, out ReplicaTestimony? testimony) =>
                 (testimony = ReadAnswer(message, nonce, replica.Id, config.N, WallNanos)) is not null)));
 
-    public static void WriteQuery(Span<byte> message, ulong nonce)
-    {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
-    }
+    public static void WriteQuery(Span<byte> message, ulong nonce) =>
+        MonitorProtocol.Begin(message, Query, SizeBytes, nonce);
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
         MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce);
@@ -38,9 +34,7 @@ internal static class MisbehaviorProtocol
     public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, ReplicaTestimony testimony,
         long nowNanos)
     {
-        message.Clear();
-        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
-        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        MonitorProtocol.Begin(message, Answer, SizeBytes, nonce, id);
         Span<byte> rest = message[RecoveriesAt..SizeBytes];
         foreach (long recovered in testimony.RecoveredNanos)
         {
@@ -58,8 +52,7 @@ internal static class MisbehaviorProtocol
     public static ReplicaTestimony? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId,
         int n, long nowNanos)
     {
-        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) || nonce != expectedNonce
-            || BinaryPrimitives.ReadInt32LittleEndian(message[16..]) != expectedId.Value)
+        if (!MonitorProtocol.IsAnswer(message, Answer, SizeBytes, expectedNonce, expectedId))
         {
             return null;
         }

@@ -34,12 +34,7 @@ internal readonly record struct BulkStub(
     public int PayloadBytes => Blocks * PagedState.PageBytes;
 
     /// <summary>The digest of a payload, from those of its blocks.</summary>
-    public static Digest ContentOf(ReadOnlySpan<Digest> blocks)
-    {
-        Digest digest = default;
-        Sha256.Hash(MemoryMarshal.AsBytes(blocks), MemoryMarshal.AsBytes(new Span<Digest>(ref digest)));
-        return digest;
-    }
+    public static Digest ContentOf(ReadOnlySpan<Digest> blocks) => Sha256.Of(MemoryMarshal.AsBytes(blocks));
 
     public static bool TryParse(ReadOnlySpan<byte> record, out BulkStub stub)
     {

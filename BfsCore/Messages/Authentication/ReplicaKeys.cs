@@ -13,7 +13,8 @@ namespace BfsCore.Crypto;
 /// remain for what one replica tells another and nobody else needs to believe.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplicaKeys
+public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork network, IKeyExchange exchange,
+    IEntropy entropy, IStableStore store, SignatureBudget budget)
 {
     private const long AnswerIntervalMicros = 100_000;
 
@@ -24,77 +25,40 @@ public sealed class ReplicaKeys
     private const long KeyIntervalMicros = 200_000;
     private const int KeyBurst = 5;
 
-    private readonly ClusterConfig _config;
-    private readonly ReplicaId _self;
-    private readonly bool _signed;
-    private readonly INetwork _network;
-    private readonly IKeyExchange _exchange;
-    private readonly IEntropy _entropy;
-    private readonly IStableStore _store;
-    private readonly SignatureBudget _budget;
+    private readonly bool _signed = config.Format.Signed;
 
-    private readonly MacKey?[] _toReplica;
-    private readonly MacKey?[] _fromReplica;
-    private readonly MacKey?[] _toClient;
-    private readonly MacKey?[] _fromClient;
-    private readonly ulong[] _clientSession;
-    private readonly long[] _clientKeyMicros;
-    private readonly bool[] _forgotten;
+    private readonly MacKey?[] _toReplica = new MacKey?[config.N];
+    private readonly MacKey?[] _fromReplica = new MacKey?[config.N];
+
+    // Replicas make requests too, but sign them, so their entries have no keys.
+    private readonly MacKey?[] _toClient = new MacKey?[config.RequesterCount];
+    private readonly MacKey?[] _fromClient = new MacKey?[config.RequesterCount];
+    private readonly ulong[] _clientSession = new ulong[config.RequesterCount];
+    private readonly long[] _clientKeyMicros = new long[config.Clients.Count];
+    private readonly bool[] _forgotten = new bool[config.Clients.Count];
 
     /// <summary>The serial of the last message that proved each client's address, under its present key.</summary>
-    private readonly ulong[] _addressSerial;
+    private readonly ulong[] _addressSerial = new ulong[config.Clients.Count];
 
     /// <summary>The address that each client has proved last.</summary>
-    private readonly SourceAddress[] _provedAt;
+    private readonly SourceAddress[] _provedAt = new SourceAddress[config.Clients.Count];
 
     /// <summary>Where the last request for each client's key went.</summary>
-    private readonly SourceAddress[] _askedAt;
+    private readonly SourceAddress[] _askedAt = new SourceAddress[config.Clients.Count];
 
     // For the rate limit: each principal's theoretical arrival time.
-    private readonly long[] _keysMicros;
-    private readonly ulong[] _lastCounter;
-    private readonly long[] _lastAnswerMicros;
-    private readonly long[] _lastRequestMicros;
-    private readonly byte[] _lastNewKey;
-    private readonly byte[] _scratch;
+    private readonly long[] _keysMicros = new long[config.PrincipalCount];
+    private readonly ulong[] _lastCounter =
+        [.. Enumerable.Range(0, config.N).Concat(config.Clients.Select(c => c.Id.Value)).Select(store.LoadCounter)];
+    private readonly long[] _lastAnswerMicros = [.. Enumerable.Repeat(-AnswerIntervalMicros, config.PrincipalCount)];
+    private readonly long[] _lastRequestMicros = [.. Enumerable.Repeat(-AnswerIntervalMicros, config.PrincipalCount)];
+    private readonly byte[] _lastNewKey = new byte[NewKey.SizeFor(config.N)];
+    private readonly byte[] _scratch = new byte[NewKey.SizeFor(config.N)];
     private ulong _session;
     private ulong _troubledReplicas;
 
-    public ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork network, IKeyExchange exchange, IEntropy entropy,
-        IStableStore store, SignatureBudget budget)
-    {
-        (_config, _self, _network, _exchange, _entropy, _store) = (config, self, network, exchange, entropy, store);
-        _budget = budget;
-        _signed = config.Format.Signed;
-        int principals = config.N + config.Clients.Count;
-        _toReplica = new MacKey?[config.N];
-        _fromReplica = new MacKey?[config.N];
-        // Replicas make requests too, but sign them, so their entries have no keys.
-        _toClient = new MacKey?[config.RequesterCount];
-        _fromClient = new MacKey?[config.RequesterCount];
-        _clientSession = new ulong[config.RequesterCount];
-        _clientKeyMicros = new long[config.Clients.Count];
-        _forgotten = new bool[config.Clients.Count];
-        _addressSerial = new ulong[config.Clients.Count];
-        _provedAt = new SourceAddress[config.Clients.Count];
-        _askedAt = new SourceAddress[config.Clients.Count];
-        _keysMicros = new long[config.N + config.Clients.Count];
-        _lastCounter = new ulong[principals];
-        _lastAnswerMicros = new long[principals];
-        _lastRequestMicros = new long[principals];
-        Array.Fill(_lastAnswerMicros, -AnswerIntervalMicros);
-        Array.Fill(_lastRequestMicros, -AnswerIntervalMicros);
-        _lastNewKey = new byte[NewKey.SizeFor(config.N)];
-        _scratch = new byte[NewKey.SizeFor(config.N)];
-        for (int i = 0; i < principals; i++)
-        {
-            _lastCounter[i] = store.LoadCounter(PrincipalAt(i));
-            HadClients |= i >= config.N && _lastCounter[i] > 0;
-        }
-    }
-
     /// <summary>An earlier incarnation of this replica had keys of clients.</summary>
-    public bool HadClients { get; }
+    public bool HadClients { get; } = config.Clients.Any(client => store.LoadCounter(client.Id.Value) > 0);
 
     /// <summary>
     /// An intruder knows the keys that this replica shared with clients, so a replayed NEW-KEY must not reinstall one
@@ -105,12 +69,12 @@ public sealed class ReplicaKeys
     /// <summary>Expires the keys of clients that have not changed them since then (§4.3.1).</summary>
     public void ForgetClientKeysBefore(long micros)
     {
-        for (int client = 0; client < _config.Clients.Count; client++)
+        for (int client = 0; client < config.Clients.Count; client++)
         {
             if (_fromClient[client] is not null && _clientKeyMicros[client] < micros)
             {
                 (_fromClient[client], _toClient[client], _forgotten[client]) = (null, null, true);
-                _network.ForgetSecrets(_config.Clients[client].Id.Value);
+                network.ForgetSecrets(config.Clients[client].Id.Value);
             }
         }
     }
@@ -118,24 +82,24 @@ public sealed class ReplicaKeys
     /// <summary>Chooses fresh keys for messages from the other replicas and announces them.</summary>
     public void Refresh()
     {
-        Span<byte> keys = stackalloc byte[_config.N * MacKey.KeyBytes];
-        _entropy.Fill(keys);
-        ulong counter = _lastCounter[_self.Value] = _exchange.NextCounter();
+        Span<byte> keys = stackalloc byte[config.N * MacKey.KeyBytes];
+        entropy.Fill(keys);
+        ulong counter = _lastCounter[self.Value] = exchange.NextCounter();
         if (_session == 0)
         {
             _session = counter;
         }
-        _exchange.Create(_lastNewKey, _self.Value, counter, _session, keys);
-        for (int j = 0; j < _config.N; j++)
+        exchange.Create(_lastNewKey, self.Value, counter, _session, keys);
+        for (int j = 0; j < config.N; j++)
         {
             ReadOnlySpan<byte> key = keys.Slice(j * MacKey.KeyBytes, MacKey.KeyBytes);
-            _fromReplica[j] = j == _self.Value ? null : new MacKey(key);
-            if (j != _self.Value)
+            _fromReplica[j] = j == self.Value ? null : new MacKey(key);
+            if (j != self.Value)
             {
-                _network.UseSecret(_self.Value, j, chosenHere: true, counter, key);
+                network.UseSecret(self.Value, j, chosenHere: true, counter, key);
             }
         }
-        _network.MulticastToReplicas(_lastNewKey);
+        network.MulticastToReplicas(_lastNewKey);
     }
 
     /// <summary>The counter of the last NEW-KEY that was accepted from a replica, or that this one has sent.</summary>
@@ -155,20 +119,13 @@ public sealed class ReplicaKeys
     {
         if (_signed)
         {
-            _exchange.Sign(_self.Value, header, authenticator);
+            exchange.Sign(self.Value, header, authenticator);
             return;
         }
-        for (int j = 0; j < _config.N; j++)
+        for (int j = 0; j < config.N; j++)
         {
             Span<byte> tag = authenticator.Slice(j * MessageHeader.TagBytes, MessageHeader.TagBytes);
-            if (_toReplica[j] is { } key)
-            {
-                key.Sign(header, tag);
-            }
-            else
-            {
-                tag.Clear();
-            }
+            AuthenticateTo(new ReplicaId(j), header, tag);
         }
     }
 
@@ -181,7 +138,7 @@ public sealed class ReplicaKeys
         header.CopyTo(extended);
         BinaryPrimitives.WriteUInt64LittleEndian(extended[header.Length..], receipt);
         Authenticate(covered ? extended : header, authenticator);
-        extended[header.Length..].CopyTo(authenticator[(_self.Value * MessageHeader.TagBytes)..]);
+        extended[header.Length..].CopyTo(authenticator[(self.Value * MessageHeader.TagBytes)..]);
     }
 
     /// <summary>Writes the single MAC of a message to one replica.</summary>
@@ -203,7 +160,7 @@ public sealed class ReplicaKeys
 
     /// <summary>Checks this replica's entry of an authenticator from another replica, or its signature.</summary>
     public bool VerifyReplica(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> authenticator) =>
-        _signed ? _exchange.Verify(from.Value, header, authenticator)
+        _signed ? exchange.Verify(from.Value, header, authenticator)
             : _fromReplica[from.Value] is { } key
                 && (CoversReceipt(key, from, header, authenticator) || key.Verify(header, OwnTag(authenticator)));
 
@@ -225,7 +182,7 @@ public sealed class ReplicaKeys
     /// present session; or its signature, which is good at every replica in every session (§2.3.2).
     /// </summary>
     public bool VerifyClient(int clientIndex, in Request request) =>
-        _signed ? _exchange.Verify(request.Client.Value, request.Header, request.Authenticator)
+        _signed ? exchange.Verify(request.Client.Value, request.Header, request.Authenticator)
             : _fromClient[clientIndex] is { } key && key.Verify(request.Header, OwnTag(request.Authenticator))
                 && request.Session == _clientSession[clientIndex];
 
@@ -234,18 +191,18 @@ public sealed class ReplicaKeys
 
     /// <summary>Checks a client's signature of its request.</summary>
     public bool VerifySignature(in Request request) =>
-        _exchange.Verify(request.Client.Value, request.Header, request.Signature);
+        exchange.Verify(request.Client.Value, request.Header, request.Signature);
 
     /// <summary>The same by the key that its sender has in the replicated state.</summary>
     public bool VerifySignature(in Request request, ReadOnlySpan<byte> publicKey) =>
-        _exchange.Verify(request.Client.Value, publicKey, request.Header, request.Signature);
+        exchange.Verify(request.Client.Value, publicKey, request.Header, request.Signature);
 
     /// <summary>The counter of this replica's co-processor.</summary>
-    public ulong NextCounter() => _exchange.NextCounter();
+    public ulong NextCounter() => exchange.NextCounter();
 
     /// <summary>Signs a request of this replica itself, in place.</summary>
     public void SignRequest(Span<byte> request) =>
-        _exchange.Sign(_self.Value, request[..Request.HeaderBytes], request[^Request.SignatureBytes..]);
+        exchange.Sign(self.Value, request[..Request.HeaderBytes], request[^Request.SignatureBytes..]);
 
     /// <summary>
     /// Writes the single MAC of a reply, or the signature; false when the client has no key here, and so no address
@@ -259,7 +216,7 @@ public sealed class ReplicaKeys
         }
         if (_signed)
         {
-            _exchange.Sign(_self.Value, header, proof);
+            exchange.Sign(self.Value, header, proof);
         }
         else
         {
@@ -290,7 +247,7 @@ public sealed class ReplicaKeys
         if (serial > _addressSerial[clientIndex])
         {
             (_addressSerial[clientIndex], _provedAt[clientIndex]) = (serial, source);
-            _network.BindClient(_config.Clients[clientIndex].Id, source);
+            network.BindClient(config.Clients[clientIndex].Id, source);
         }
     }
 
@@ -298,49 +255,49 @@ public sealed class ReplicaKeys
 
     /// <summary>Signs a header with this replica's long-term key.</summary>
     internal void Sign(ReadOnlySpan<byte> header, Span<byte> signature) =>
-        _exchange.Sign(_self.Value, header, signature);
+        exchange.Sign(self.Value, header, signature);
 
     /// <summary>
     /// Replaces a member's long-term key, and discards the session keys and counters of the previous one.
     /// </summary>
     public void Replace(int principal, ReadOnlyMemory<byte> publicKey)
     {
-        _exchange.Replace(principal, publicKey);
-        int index = PrincipalIndex(principal);
+        exchange.Replace(principal, publicKey);
+        int index = config.PlaceOf(principal);
         _lastCounter[index] = 0;
-        _store.SaveCounter(principal, 0);
-        _network.ForgetSecrets(principal);
-        if (index < _config.N)
+        store.SaveCounter(principal, 0);
+        network.ForgetSecrets(principal);
+        if (index < config.N)
         {
             _toReplica[index] = _fromReplica[index] = null;
         }
         else
         {
-            _toClient[index - _config.N] = _fromClient[index - _config.N] = null;
+            _toClient[index - config.N] = _fromClient[index - config.N] = null;
         }
     }
 
     private ReadOnlySpan<byte> OwnTag(ReadOnlySpan<byte> authenticator) =>
-        authenticator.Slice(_self.Value * MessageHeader.TagBytes, MessageHeader.TagBytes);
+        authenticator.Slice(self.Value * MessageHeader.TagBytes, MessageHeader.TagBytes);
 
     private bool HasKey(int index) =>
-        index < _config.N ? _toReplica[index] is not null : _fromClient[index - _config.N] is not null;
+        index < config.N ? _toReplica[index] is not null : _fromClient[index - config.N] is not null;
 
     /// <summary>Handles NEW-KEY: an old counter is refused (§4.3.1).</summary>
     /// <returns>Whether new keys were installed.</returns>
     public bool OnNewKey(in NewKey message, SourceAddress source, long nowMicros)
     {
-        int index = PrincipalIndex(message.Principal);
-        if (index < 0 || message.Principal == _self.Value)
+        int index = config.PlaceOf(message.Principal);
+        if (index < 0 || message.Principal == self.Value)
         {
             return false;
         }
         // The very last NEW-KEY may install its key again in a replica that was restarted: it is still the newest one.
         bool again = message.Counter == _lastCounter[index] && !HasKey(index)
-            && !(index >= _config.N && _forgotten[index - _config.N]);
+            && !(index >= config.N && _forgotten[index - config.N]);
         if (message.Counter <= _lastCounter[index] && !again)
         {
-            if (index >= _config.N && !HasKey(index))
+            if (index >= config.N && !HasKey(index))
             {
                 // The sender believes the key valid and retransmits it. With encryption, none of its other messages can
                 // be read until it sends a new one.
@@ -350,33 +307,33 @@ public sealed class ReplicaKeys
         }
         // A session is named by its first counter. Rate limits are checked before any public-key work.
         if (message.Session > message.Counter || !MayChangeKey(index, nowMicros)
-            || !_budget.TrySpendKey(index, nowMicros))
+            || !budget.TrySpendKey(index, nowMicros))
         {
             return false;
         }
         Span<byte> secret = stackalloc byte[MacKey.KeyBytes];
-        if (!_exchange.TryOpen(message, _self, secret))
+        if (!exchange.TryOpen(message, self, secret))
         {
             return false;
         }
         _keysMicros[index] = Math.Max(_keysMicros[index], nowMicros) + KeyIntervalMicros;
         _lastCounter[index] = message.Counter;
-        _store.SaveCounter(message.Principal, message.Counter);
-        if (index < _config.N)
+        store.SaveCounter(message.Principal, message.Counter);
+        if (index < config.N)
         {
             _toReplica[index] = new MacKey(secret);
         }
         else
         {
-            int client = index - _config.N;
+            int client = index - config.N;
             (_fromClient[client], _toClient[client]) = KeyExchange.DeriveClientKeys(secret);
             _clientSession[client] = message.Session;
             (_clientKeyMicros[client], _forgotten[client]) = (nowMicros, false);
             // Provisional: another recipient of this message may have forwarded it.
             _addressSerial[client] = 0;
-            _network.BindClient(_config.Clients[client].Id, source);
+            network.BindClient(config.Clients[client].Id, source);
         }
-        _network.UseSecret(_self.Value, message.Principal, chosenHere: false, message.Counter, secret);
+        network.UseSecret(self.Value, message.Principal, chosenHere: false, message.Counter, secret);
         return true;
     }
 
@@ -388,24 +345,24 @@ public sealed class ReplicaKeys
     /// </summary>
     public void OnKeyTrouble(int principal, SourceAddress source, long nowMicros)
     {
-        int index = PrincipalIndex(principal);
-        if (index < 0 || principal == _self.Value)
+        int index = config.PlaceOf(principal);
+        if (index < 0 || principal == self.Value)
         {
             return;
         }
-        _troubledReplicas |= index < _config.N ? 1UL << index : 0;
-        if (index >= _config.N)
+        _troubledReplicas |= index < config.N ? 1UL << index : 0;
+        if (index >= config.N)
         {
             // An attacker who forwards a client's message first must not use up the answer that the client needs.
-            if (Due(_lastRequestMicros, index, nowMicros) || source != _askedAt[index - _config.N])
+            if (Due(_lastRequestMicros, index, nowMicros) || source != _askedAt[index - config.N])
             {
-                _askedAt[index - _config.N] = source;
+                _askedAt[index - config.N] = source;
                 SendKeyRequest(index, source);
             }
         }
         else if (Due(_lastAnswerMicros, index, nowMicros))
         {
-            _network.SendToReplica(new ReplicaId(index), _lastNewKey);
+            network.SendToReplica(new ReplicaId(index), _lastNewKey);
         }
     }
 
@@ -420,21 +377,21 @@ public sealed class ReplicaKeys
     /// <summary>Asks every replica whose key is unknown for it; at most once per interval each.</summary>
     public void RequestMissingKeys(long nowMicros)
     {
-        for (int j = 0; j < _config.N; j++)
+        for (int j = 0; j < config.N; j++)
         {
-            if (j != _self.Value && _toReplica[j] is null && Due(_lastRequestMicros, j, nowMicros))
+            if (j != self.Value && _toReplica[j] is null && Due(_lastRequestMicros, j, nowMicros))
             {
                 _troubledReplicas |= 1UL << j;
-                int size = KeyRequest.Write(_scratch, _self.Value, _lastCounter[j]);
-                _network.SendToReplica(new ReplicaId(j), _scratch.AsSpan(0, size));
+                int size = KeyRequest.Write(_scratch, self.Value, _lastCounter[j]);
+                network.SendToReplica(new ReplicaId(j), _scratch.AsSpan(0, size));
             }
         }
     }
 
     private void SendKeyRequest(int index, SourceAddress source)
     {
-        int size = KeyRequest.Write(_scratch, _self.Value, _lastCounter[index]);
-        _network.Answer(source, _scratch.AsSpan(0, size));
+        int size = KeyRequest.Write(_scratch, self.Value, _lastCounter[index]);
+        network.Answer(source, _scratch.AsSpan(0, size));
     }
 
     private static bool Due(long[] last, int index, long nowMicros)
@@ -446,16 +403,4 @@ public sealed class ReplicaKeys
         last[index] = nowMicros;
         return true;
     }
-
-    private int PrincipalIndex(int principal)
-    {
-        if (principal < _config.N)
-        {
-            return principal;
-        }
-        int client = _config.ClientIndex(new ClientId(principal));
-        return client < 0 ? -1 : _config.N + client;
-    }
-
-    private int PrincipalAt(int index) => index < _config.N ? index : _config.Clients[index - _config.N].Id.Value;
 }

@@ -300,6 +300,19 @@ public sealed partial record ClusterConfig
         return index >= 0 && index < Clients.Count ? index : -1;
     }
 
+    /// <summary>The size of a table of replicas, then clients.</summary>
+    internal int PrincipalCount => N + Clients.Count;
+
+    /// <summary>A principal's index in such a table; negative for a stranger.</summary>
+    internal int PlaceOf(int principal)
+    {
+        if (principal >= 0 && principal < N)
+        {
+            return principal;
+        }
+        return ClientIndex(new ClientId(principal)) is var client and >= 0 ? N + client : -1;
+    }
+
     /// <summary>
     /// How many principals may have requests ordered: the clients, then the replicas, for their recoveries (§4.3.2).
     /// </summary>

@@ -9,7 +9,7 @@ namespace BfsCore.State;
 /// dead replica gets few requests. A replica that sent a wrong reply is used only if there is no other.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FetchSources
+public sealed class FetchSources(int n)
 {
     /// <summary>The initial, smallest and largest (2 MB) window: pages in flight from one replica.</summary>
     public const int FirstWindow = 64;
@@ -23,18 +23,9 @@ public sealed class FetchSources
         public bool Lossless = true;
     }
 
-    private readonly Source[] _sources;
+    private readonly Source[] _sources = [.. Enumerable.Range(0, n).Select(_ => new Source())];
     private ulong _liars;
     private int _next;
-
-    public FetchSources(int n)
-    {
-        _sources = new Source[n];
-        for (int i = 0; i < n; i++)
-        {
-            _sources[i] = new Source();
-        }
-    }
 
     /// <summary>Replicas that gave wrong answers and are avoided, one bit each.</summary>
     public ulong Liars => _liars;

@@ -121,22 +121,7 @@ public sealed class StateTransfer
     public long WrongAnswers { get; private set; }
 
     /// <summary>Pages that are known to differ and have not come yet.</summary>
-    public long PagesMissing
-    {
-        get
-        {
-            long pages = 0;
-            foreach (FetchItem item in _waiting)
-            {
-                pages += BitOperations.PopCount(item.Mask);
-            }
-            foreach (FetchItem item in _asked)
-            {
-                pages += BitOperations.PopCount(item.Mask);
-            }
-            return pages;
-        }
-    }
+    public long PagesMissing => _waiting.Concat(_asked).Sum(item => (long)BitOperations.PopCount(item.Mask));
 
     /// <summary>
     /// Partitions that differ and whose children are not known yet: below them more pages may be missing.

@@ -33,11 +33,7 @@ public sealed class CheckpointVotes
     {
         _period = config.CheckpointPeriod;
         _logSize = config.LogSize;
-        _rows = new Row[(config.LogSize / config.CheckpointPeriod) + 1];
-        for (int i = 0; i < _rows.Length; i++)
-        {
-            _rows[i] = new Row(config.N);
-        }
+        _rows = [.. Enumerable.Range(0, (config.LogSize / config.CheckpointPeriod) + 1).Select(_ => new Row(config.N))];
         _n = config.N;
         _announced = new (SeqNum, Digest)[config.N * _rows.Length];
         _signatures = new byte[config.Format.Signed ? _announced.Length * MessageFormat.SignatureBytes : 0];

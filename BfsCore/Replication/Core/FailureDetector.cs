@@ -41,7 +41,6 @@ internal sealed class FailureDetector(ReplicaId id, int n, Quorums quorums)
         return IsPartitioned = !HeardEnoughSince(_sinceMicros);
     }
 
-    /// <summary>A new wait begins.</summary>
     public void Restart() => _sinceMicros = 0;
 
     /// <summary>Ends the partitioned state if enough peers were heard again.</summary>

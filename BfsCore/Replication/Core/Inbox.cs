@@ -1,5 +1,4 @@
 using BfsCore.Crypto;
-using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
@@ -17,9 +16,8 @@ internal sealed class Inbox(ReplicaId id, ReplicaClock clock, ReplicaKeys keys, 
     /// <summary>Checks the authenticator of a message to all replicas; drops the message if it is wrong.</summary>
     public bool Verify(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> authenticator)
     {
-        if (!Accept(from, from != id && keys.VerifyReplica(from, header, authenticator)))
+        if (!Accept(from, header, authenticator, from != id && keys.VerifyReplica(from, header, authenticator)))
         {
-            observations.OnBadMac(from, header, authenticator);
             return false;
         }
         timeouts.Heard(from, clock.Micros);
@@ -27,15 +25,8 @@ internal sealed class Inbox(ReplicaId id, ReplicaClock clock, ReplicaKeys keys, 
     }
 
     /// <summary>The same for the MAC of a message to this replica alone.</summary>
-    public bool VerifyDirect(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> mac)
-    {
-        if (!Accept(from, from != id && keys.VerifyFrom(from, header, mac)))
-        {
-            observations.OnBadMac(from, header, mac);
-            return false;
-        }
-        return true;
-    }
+    public bool VerifyDirect(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> mac) =>
+        Accept(from, header, mac, from != id && keys.VerifyFrom(from, header, mac));
 
     /// <summary>The sender of the present message may have other keys than this replica.</summary>
     public void RequestKeys(int principal) => keys.OnKeyTrouble(principal, Source, clock.Micros);
@@ -50,7 +41,7 @@ internal sealed class Inbox(ReplicaId id, ReplicaClock clock, ReplicaKeys keys, 
 
     public void Drop(DropReason reason, ClientId sender) => Drop(reason, sender.Value);
 
-    private bool Accept(ReplicaId from, bool authentic)
+    private bool Accept(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> proof, bool authentic)
     {
         if (authentic)
         {
@@ -60,6 +51,7 @@ internal sealed class Inbox(ReplicaId id, ReplicaClock clock, ReplicaKeys keys, 
         }
         Drop(DropReason.BadMac, from);
         RequestKeys(from.Value);
+        observations.OnBadMac(from, header, proof);
         return false;
     }
 }

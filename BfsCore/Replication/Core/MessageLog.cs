@@ -7,20 +7,10 @@ namespace BfsCore.Replication;
 /// numbers below the low one, for retransmission to replicas that are slightly behind.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class MessageLog
+public sealed class MessageLog(ClusterConfig config, RequestPool pool)
 {
-    private readonly LogEntry[] _entries;
-    private readonly RequestPool _pool;
-
-    public MessageLog(ClusterConfig config, RequestPool pool)
-    {
-        _pool = pool;
-        _entries = new LogEntry[2 * config.LogSize];
-        for (int i = 0; i < _entries.Length; i++)
-        {
-            _entries[i] = new LogEntry(config.Format);
-        }
-    }
+    private readonly LogEntry[] _entries =
+        [.. Enumerable.Range(0, 2 * config.LogSize).Select(_ => new LogEntry(config.Format))];
 
     /// <summary>The entry of a number, or null when the log holds nothing for it.</summary>
     public LogEntry? Find(SeqNum seq)
@@ -45,7 +35,7 @@ public sealed class MessageLog
         {
             if (entry.Seq >= first && entry.Seq <= last)
             {
-                entry.Reset(default, entry.View, _pool);
+                entry.Reset(default, entry.View, pool);
             }
         }
     }
@@ -56,7 +46,7 @@ public sealed class MessageLog
         LogEntry entry = _entries[seq.Value % _entries.Length];
         if (entry.Seq != seq || entry.View != view)
         {
-            entry.Reset(seq, view, _pool);
+            entry.Reset(seq, view, pool);
         }
         return entry;
     }

@@ -14,10 +14,6 @@ internal sealed class Peers(ReplicaId id, ClusterConfig config, ReplicaKeys keys
     /// <summary>Another machine has taken this replica's place.</summary>
     public bool IsReplaced { get; private set; }
 
-    /// <summary>The number of the change that gave a replica's place to its present machine; 0 for a founder.</summary>
-    public static ulong Incarnation(ClusterConfig members, ReplicaId replica) =>
-        MemberChain.Incarnation(members, replica);
-
     public bool IsApplied(MemberChange change) => Applied.FindChange(change.Number) is { } applied
         && (ReferenceEquals(applied, change) || applied.Digest == change.Digest);
 
@@ -26,7 +22,8 @@ internal sealed class Peers(ReplicaId id, ClusterConfig config, ReplicaKeys keys
     /// that is about to be replaced must not get a request ordered in its successor's name.
     /// </summary>
     public bool NamesCurrentIncarnation(in Request request) => request.Client.Value >= Applied.N
-        || request.Session == 0 || request.Session == Incarnation(Applied, new ReplicaId(request.Client.Value));
+        || request.Session == 0
+        || request.Session == MemberChain.Incarnation(Applied, new ReplicaId(request.Client.Value));
 
     /// <returns>The other replicas that have a new machine now.</returns>
     public List<ReplicaId> Apply(MemberChange change)

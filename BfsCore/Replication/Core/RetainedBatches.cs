@@ -68,8 +68,8 @@ internal sealed class RetainedBatches
             long index = seq - start.Value - 1;
             if (index >= newView.BatchCount || (index >= 0 && newView.BatchAt((int)index) != batch.Digest))
             {
-                DropFrom(_batches, seq);
-                DropFrom(_checkpoints, seq);
+                _batches.RemoveAbove(seq - 1);
+                _checkpoints.RemoveAbove(seq - 1);
                 return;
             }
         }
@@ -77,29 +77,13 @@ internal sealed class RetainedBatches
 
     public void DropAbove(SeqNum seq)
     {
-        DropFrom(_batches, seq.Value + 1);
-        DropFrom(_checkpoints, seq.Value + 1);
-    }
-
-    private static void DropFrom<T>(SortedDictionary<long, T> entries, long from)
-    {
-        while (entries.Count > 0 && entries.Last().Key >= from)
-        {
-            entries.Remove(entries.Last().Key);
-        }
+        _batches.RemoveAbove(seq.Value);
+        _checkpoints.RemoveAbove(seq.Value);
     }
 
     public void DropThrough(SeqNum seq)
     {
-        Drop(_batches, seq.Value);
-        Drop(_checkpoints, seq.Value);
-    }
-
-    private static void Drop<T>(SortedDictionary<long, T> entries, long through)
-    {
-        while (entries.Count > 0 && entries.First().Key <= through)
-        {
-            entries.Remove(entries.First().Key);
-        }
+        _batches.RemoveThrough(seq.Value);
+        _checkpoints.RemoveThrough(seq.Value);
     }
 }

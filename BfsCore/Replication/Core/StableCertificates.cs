@@ -23,10 +23,7 @@ internal sealed class StableCertificates(MessageFormat format, WaterMarks marks,
         {
             _certificates[seq.Value] = (digest, certificate);
         }
-        while (_certificates.Count > 0 && _certificates.First().Key < marks.Low.Value)
-        {
-            _certificates.Remove(_certificates.First().Key);
-        }
+        _certificates.RemoveThrough(marks.Low.Value - 1);
     }
 
     /// <summary>Takes the certificate of a verified VIEW-CHANGE.</summary>

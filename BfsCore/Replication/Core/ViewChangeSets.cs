@@ -176,48 +176,26 @@ public sealed class ViewChangeSets(int f)
         }
         foreach (ViewChangeEntry q in facts.PrePrepared)
         {
-            if (!_prePrepared.TryGetValue(q.Seq.Value, out List<ViewChangeEntry>? known))
-            {
-                _prePrepared[q.Seq.Value] = known = [];
-            }
-            known.Add(q);
+            _prePrepared.TryAdd(q.Seq.Value, []);
+            _prePrepared[q.Seq.Value].Add(q);
         }
     }
 
     /// <summary>Discards the entries up to the stable checkpoint. Does not allocate while the sets are empty.</summary>
     public void DiscardThrough(SeqNum stable)
     {
-        Discard(_prepared, stable.Value);
-        Discard(_prePrepared, stable.Value);
-        Discard(_certificates, stable.Value);
-        Discard(_receipts, stable.Value);
-    }
-
-    private static void Discard<T>(SortedDictionary<long, T> entries, long through)
-    {
-        while (entries.Count > 0)
-        {
-            long first = entries.First().Key;
-            if (first > through)
-            {
-                return;
-            }
-            entries.Remove(first);
-        }
+        _prepared.RemoveThrough(stable.Value);
+        _prePrepared.RemoveThrough(stable.Value);
+        _certificates.RemoveThrough(stable.Value);
+        _receipts.RemoveThrough(stable.Value);
     }
 
     /// <summary>Discards the entries above a number; returns whether there were any.</summary>
     public bool DiscardAbove(SeqNum bound)
     {
         int before = _prepared.Count + _prePrepared.Count;
-        foreach (long key in _prepared.Keys.Where(k => k > bound.Value).ToList())
-        {
-            _prepared.Remove(key);
-        }
-        foreach (long key in _prePrepared.Keys.Where(k => k > bound.Value).ToList())
-        {
-            _prePrepared.Remove(key);
-        }
+        _prepared.RemoveAbove(bound.Value);
+        _prePrepared.RemoveAbove(bound.Value);
         return _prepared.Count + _prePrepared.Count < before;
     }
 

@@ -96,13 +96,11 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
         }
     }
 
-    /// <summary>Records an authenticated message from another replica.</summary>
     public void Heard(ReplicaId replica, long nowMicros) => _detector.Heard(replica, nowMicros);
 
     /// <summary>Adds an executed request's queueing time to the moving average of response times.</summary>
     public void Answered(long waitedMicros) => _responseMicros += (waitedMicros - _responseMicros) / 16;
 
-    /// <summary>Records the execution of an ordered request.</summary>
     public void Executed(int client, int operationBytes) => _watch.Executed(operationBytes, client);
 
     /// <inheritdoc cref="PrimaryWatch.Paced"/>
@@ -121,7 +119,6 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     /// <summary>A checkpoint has become stable while the log was full.</summary>
     public void LogOpened(long nowMicros) => LogOpenedMicros = nowMicros;
 
-    /// <summary>A sync of the log has started.</summary>
     public void SyncBegan(long nowMicros) => _syncSinceMicros = nowMicros;
 
     /// <summary>The sync has completed. The estimate decays slowly: one fast sync does not predict the next.</summary>
@@ -137,7 +134,6 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     private long ExtensionMicros(long nowMicros) => Math.Max(DiskExtensionMicros(nowMicros),
         links is { AreQueueing: true } ? CongestionTimeouts * ConfiguredMicros : 0);
 
-    /// <summary>The timeout's extension for slow disks.</summary>
     private long DiskExtensionMicros(long nowMicros)
     {
         long sync = Math.Max(_syncMicros, nowMicros - (_syncSinceMicros ?? nowMicros));
@@ -199,7 +195,6 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
         return PrimaryIsTooSlow(progress, nowMicros) ? ViewChangeReason.SlowPrimary : ViewChangeReason.None;
     }
 
-    /// <inheritdoc cref="FailureDetector.Restart"/>
     public void BeginWait() => _detector.Restart();
 
     /// <summary>A batch or a request is overdue.</summary>

@@ -96,10 +96,8 @@ public sealed class VoteSet(int n, bool signed = false)
         return false;
     }
 
-    /// <summary>Whether the replica has voted for this digest.</summary>
     internal bool Has(ReplicaId replica, in Digest digest) => Has(replica) && _digests[replica.Value] == digest;
 
-    /// <summary>Whether the replica has voted for another digest.</summary>
     internal bool Contradicts(ReplicaId replica, in Digest digest) => Has(replica) && _digests[replica.Value] != digest;
 
     /// <summary>The replicas that have voted for another digest, one bit for each.</summary>

@@ -115,7 +115,6 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         return true;
     }
 
-    /// <summary>Records another replica's disk progress.</summary>
     public void Claim(ReplicaId replica, SeqNum committed)
     {
         if (committed > _claims[replica.Value])

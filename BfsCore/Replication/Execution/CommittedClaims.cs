@@ -27,14 +27,7 @@ public sealed class CommittedClaims
     private readonly Row[] _rows;
 
     /// <param name="window">How many numbers above the last committed one are tracked.</param>
-    public CommittedClaims(int n, int window)
-    {
-        _rows = new Row[window];
-        for (int i = 0; i < window; i++)
-        {
-            _rows[i] = new Row(n);
-        }
-    }
+    public CommittedClaims(int n, int window) => _rows = [.. Enumerable.Range(0, window).Select(_ => new Row(n))];
 
     /// <summary>
     /// Records a claim for a number in (committed, committed + window]; only a replica's first counts.
@@ -103,13 +96,7 @@ public sealed class CommittedClaims
         return false;
     }
 
-    public void Clear()
-    {
-        foreach (Row row in _rows)
-        {
-            row.Clear();
-        }
-    }
+    public void Clear() => Array.ForEach(_rows, row => row.Clear());
 
     /// <summary>The digest on which at least <paramref name="count"/> replicas agree.</summary>
     public bool TryFind(SeqNum seq, int count, out Digest digest)

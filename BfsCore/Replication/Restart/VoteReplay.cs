@@ -55,10 +55,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
 
     public void OnStable(SeqNum seq)
     {
-        while (_votes.Count > 0 && _votes.First().Key <= seq.Value)
-        {
-            _votes.Remove(_votes.First().Key);
-        }
+        _votes.RemoveThrough(seq.Value);
         oldBatches.DiscardThrough(seq);
         core.Wal.Logged.DiscardThrough(seq);
     }

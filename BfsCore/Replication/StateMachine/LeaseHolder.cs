@@ -42,7 +42,6 @@ internal sealed class LeaseHolder(int client)
     /// <summary>When to retransmit unacknowledged invalidations.</summary>
     public long ResendMicros { get; set; }
 
-    /// <summary>Whether the client has acknowledged all invalidations.</summary>
     public bool IsAcknowledged => _pending.Count == 0;
 
     /// <summary>Until it acknowledges a full invalidation, it may cache parts that are no longer promised.</summary>

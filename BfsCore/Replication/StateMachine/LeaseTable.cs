@@ -93,7 +93,6 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     /// </summary>
     public void StartQuietPeriod(long startMicros) => _quietUntilMicros = startMicros + TermMicros;
 
-    /// <summary>Invalidates all parts.</summary>
     public void EverythingChanges()
     {
         _everything = ++_changes;

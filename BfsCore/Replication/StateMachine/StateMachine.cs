@@ -20,66 +20,44 @@ internal enum StateCondition
 /// The replicated state and its execution progress. Executes batches in order, at most one of them tentatively
 /// (§5.1.2), and rolls back to a checkpoint if that batch or the underlying state turns out to be wrong.
 /// </summary>
-internal sealed class StateMachine
+/// <param name="leases">Collects the parts that the service touches.</param>
+/// <param name="supported">The latest version that can be executed here.</param>
+internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedState pages, IService service,
+    LeaseTable leases, Members members, IReplicaObserver? observer, int supported)
 {
-    private readonly ReplicaId _id;
-    private readonly ClusterConfig _config;
-    private readonly PagedState _pages;
-    private readonly IService _service;
-    private readonly IReplicaObserver? _observer;
-    private readonly LeaseTable _leases;
-    private readonly Members _members;
-    private readonly int _supported;
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
-    private readonly ResultPages _resultPages;
+    private readonly ResultPages _resultPages = new(pages, ReplyTable.SizeFor(config));
 
     // For each slot, the batch in which its last request was executed here.
-    private readonly long[] _executedIn;
+    private readonly long[] _executedIn = new long[config.RequesterCount * config.SlotsPerClient];
 
     /// <summary>The last checkpoint that this process did not execute itself: its image, or a fetched state.</summary>
-    private SeqNum _inherited;
+    private SeqNum _inherited = pages.LastCheckpoint;
 
     // The latest committed batches, indexed by number modulo 2L, which is as far back as the log reaches.
-    private readonly (SeqNum Seq, Digest Digest)[] _committed;
-    private StateCondition _condition;
+    private readonly (SeqNum Seq, Digest Digest)[] _committed = new (SeqNum, Digest)[2 * config.LogSize];
+    private StateCondition _condition = pages.IsTrusted ? StateCondition.Whole : StateCondition.Diverged;
     private bool _isOpen;
-    private bool _allReadBulk;
+    private bool _allReadBulk = config.FirstVersion >= ProtocolFeatures.BulkRequests;
 
     /// <summary>The current batch's protocol version: the one in force before the batch.</summary>
     private int _version;
     private BatchTime _time;
 
-    /// <param name="leases">Collects the parts that the service touches.</param>
-    /// <param name="supported">The latest version that can be executed here.</param>
-    public StateMachine(ReplicaId id, ClusterConfig config, PagedState pages, IService service, LeaseTable leases,
-        Members members, IReplicaObserver? observer, int supported)
-    {
-        (_id, _config, _pages, _service, _leases, _members, _observer, _supported) =
-            (id, config, pages, service, leases, members, observer, supported);
-        long tableBytes = ReplyTable.SizeFor(config);
-        Replies = new ReplyTable(pages.Window(0, tableBytes), config);
-        _resultPages = new ResultPages(pages, tableBytes);
-        _executedIn = new long[config.RequesterCount * config.SlotsPerClient];
-        _committed = new (SeqNum, Digest)[2 * config.LogSize];
-        LastExecuted = LastCommitted = _inherited = pages.LastCheckpoint;
-        _allReadBulk = config.FirstVersion >= ProtocolFeatures.BulkRequests;
-        _condition = pages.IsTrusted ? StateCondition.Whole : StateCondition.Diverged;
-    }
-
     /// <summary>The last reply of each slot, and agreed time: part of the state.</summary>
-    public ReplyTable Replies { get; }
+    public ReplyTable Replies { get; } = new(pages.Window(0, ReplyTable.SizeFor(config)), config);
 
     /// <summary>The region that the service has open; null while it has none.</summary>
     public StateRegion? Region { get; private set; }
 
     /// <summary>The tunable settings according to the state: the only ones that execution may use.</summary>
-    public ClusterConfig Settings => _members.InForce;
+    public ClusterConfig Settings => members.InForce;
 
     /// <summary>The last batch executed, tentatively or not.</summary>
-    public SeqNum LastExecuted { get; private set; }
+    public SeqNum LastExecuted { get; private set; } = pages.LastCheckpoint;
 
     /// <summary>The last batch executed and known to have committed.</summary>
-    public SeqNum LastCommitted { get; private set; }
+    public SeqNum LastCommitted { get; private set; } = pages.LastCheckpoint;
 
     /// <summary>The last batch may still be rolled back.</summary>
     public bool IsTentative => LastExecuted > LastCommitted;
@@ -101,7 +79,7 @@ internal sealed class StateMachine
     /// <summary>
     /// Whether batches and reads can execute: the state is whole, and all of its member changes are known.
     /// </summary>
-    public bool IsReady => IsWhole && _members.Missing.IsZero;
+    public bool IsReady => IsWhole && members.Missing.IsZero;
 
     /// <summary>
     /// The highest number that prepared here. It may have committed elsewhere, and clients may have read its effects.
@@ -156,23 +134,23 @@ internal sealed class StateMachine
         OpenService();
     }
 
+    private long RecordedSizeBytes =>
+        config.Founding.SizeProblem(Replies.GrownBytes) is null ? Replies.GrownBytes : config.ServiceStateBytes;
+
     /// <summary>
     /// Opens the service, or tells it that the state was replaced. A damaged page marks the state diverged.
     /// </summary>
-    private long RecordedSizeBytes =>
-        _config.Founding.SizeProblem(Replies.GrownBytes) is null ? Replies.GrownBytes : _config.ServiceStateBytes;
-
     private void OpenService()
     {
         try
         {
             RequireKnownVersion();
-            _members.Follow(Replies.Members.Digest);
+            members.Follow(Replies.Members.Digest);
             // While a change is missing, those in force may be of another history: the state's own record has to do.
-            OpenRegion(_members.Missing.IsZero ? _members.InForce.SizeBytes : RecordedSizeBytes);
+            OpenRegion(members.Missing.IsZero ? members.InForce.SizeBytes : RecordedSizeBytes);
             if (_isOpen)
             {
-                _service.StateReplaced();
+                service.StateReplaced();
                 return;
             }
         }
@@ -182,9 +160,9 @@ internal sealed class StateMachine
             return;
         }
         _isOpen = true;
-        if (_pages.LastCheckpoint.Value == 0)
+        if (pages.LastCheckpoint.Value == 0)
         {
-            _pages.AmendFirstCheckpoint();
+            pages.AmendFirstCheckpoint();
         }
     }
 
@@ -194,8 +172,8 @@ internal sealed class StateMachine
         if (size != Region?.SizeBytes)
         {
             Region = null;
-            StateRegion region = _pages.ServiceWindow(ReplyTable.SizeFor(_config), size, _config.ServiceStateBytes);
-            _service.Open(region);
+            StateRegion region = pages.ServiceWindow(ReplyTable.SizeFor(config), size, config.ServiceStateBytes);
+            service.Open(region);
             Region = region;
         }
     }
@@ -203,7 +181,7 @@ internal sealed class StateMachine
     /// <summary>Makes room for a larger region, without any effect on the state.</summary>
     /// <exception cref="StateGrowthException">This replica cannot.</exception>
     public void Reserve(long sizeBytes) =>
-        _pages.Reserve((ReplyTable.SizeFor(_config) + sizeBytes) / PagedState.PageBytes);
+        pages.Reserve((ReplyTable.SizeFor(config) + sizeBytes) / PagedState.PageBytes);
 
     /// <summary>Executes a change of the size: the service gets its new region, and a step to take it over.</summary>
     /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
@@ -221,15 +199,15 @@ internal sealed class StateMachine
     /// </summary>
     public void RollBack(SeqNum checkpoint)
     {
-        _leases.OnRolledBack();
-        _pages.RollbackTo(checkpoint);
+        leases.OnRolledBack();
+        pages.RollbackTo(checkpoint);
         if (IsWhole)
         {
             OpenService();
         }
         RaiseReadsFrom(LastExecuted);
         LastExecuted = LastCommitted = checkpoint;
-        _observer?.OnRolledBack(_id, checkpoint);
+        observer?.OnRolledBack(id, checkpoint);
     }
 
     /// <summary>
@@ -240,11 +218,11 @@ internal sealed class StateMachine
     {
         SeqNum readsFrom = ReadsFrom;
         MarkDiverged();
-        RollBack(_pages.CheckpointAt(0));
-        _pages.DistrustAll();
+        RollBack(pages.CheckpointAt(0));
+        pages.DistrustAll();
         ReadsFrom = readsFrom;
         LastExecuted = LastCommitted = default;
-        _observer?.OnRolledBack(_id, default);
+        observer?.OnRolledBack(id, default);
     }
 
     /// <summary>Continues from a fetched checkpoint, whose pages are installed.</summary>
@@ -254,11 +232,11 @@ internal sealed class StateMachine
     public SeqNum LastCheckpointThrough(SeqNum seq, SeqNum stable)
     {
         SeqNum last = stable;
-        for (int i = 0; i < _pages.CheckpointCount; i++)
+        for (int i = 0; i < pages.CheckpointCount; i++)
         {
-            if (_pages.CheckpointAt(i) <= seq)
+            if (pages.CheckpointAt(i) <= seq)
             {
-                last = _pages.CheckpointAt(i);
+                last = pages.CheckpointAt(i);
             }
         }
         return last;
@@ -267,9 +245,9 @@ internal sealed class StateMachine
     /// <exception cref="UnknownVersionException">This build cannot execute the state's protocol version.</exception>
     private void RequireKnownVersion()
     {
-        if (Replies.Version > _supported)
+        if (Replies.Version > supported)
         {
-            throw new UnknownVersionException(Replies.Version, _supported);
+            throw new UnknownVersionException(Replies.Version, supported);
         }
     }
 
@@ -292,8 +270,8 @@ internal sealed class StateMachine
     /// Whether a replica's request in the current batch is from its current incarnation. A predecessor may have had a
     /// request ordered before its key was retired.
     /// </summary>
-    public bool IsOfMember(ReplicaId replica, in Request request) =>
-        _version < ProtocolFeatures.Incarnations || request.Session == Peers.Incarnation(_members.InForce, replica);
+    public bool IsOfMember(ReplicaId replica, in Request request) => _version < ProtocolFeatures.Incarnations
+        || request.Session == MemberChain.Incarnation(members.InForce, replica);
 
     /// <summary>Executes a request of the current batch, and stores its result for retransmissions.</summary>
     /// <returns>The result, valid until the next execution.</returns>
@@ -302,8 +280,8 @@ internal sealed class StateMachine
     /// </exception>
     public ReadOnlySpan<byte> Execute(int client, in Request request, out Digest digest)
     {
-        ClientInfo rights = _members.InForce.Clients[client];
-        int length = IsRefused(rights, _version) ? _service.Refuse(request.Operation, _result)
+        ClientInfo rights = members.InForce.Clients[client];
+        int length = IsRefused(rights, _version) ? service.Refuse(request.Operation, _result)
             : ExecuteOrdered(request.Client, rights, request.Operation);
         ReadOnlySpan<byte> result = _result.AsSpan(0, length);
         digest = ContentDigest.Of(result);
@@ -312,7 +290,7 @@ internal sealed class StateMachine
         {
             Replies.AddToVerifier(client, request.Slot, request.Session, request.Timestamp);
         }
-        _executedIn[(client * _config.SlotsPerClient) + request.Slot] = LastExecuted.Value;
+        _executedIn[(client * config.SlotsPerClient) + request.Slot] = LastExecuted.Value;
         return result;
     }
 
@@ -322,11 +300,11 @@ internal sealed class StateMachine
         Replies.Time.Next(wallNanos, (int)Replies.Version, Settings).Clock);
 
     public ServiceUsage? Usage =>
-        _service.UsageIn(new ExecutionContext { Version = (int)Replies.Version, SpaceLimit = Replies.SpaceLimit });
+        service.UsageIn(new ExecutionContext { Version = (int)Replies.Version, SpaceLimit = Replies.SpaceLimit });
 
     private bool HasBackgroundWorkIn(int version, long clockNanos) => version >= ProtocolFeatures.BackgroundWork
-        && _service.HasChoresIn(
-            new ExecutionContext { Version = version, Clients = _members.InForce.Clients, ClockNanos = clockNanos });
+        && service.HasChoresIn(
+            new ExecutionContext { Version = version, Clients = members.InForce.Clients, ClockNanos = clockNanos });
 
     /// <summary>Runs a step of background work, if the current batch's version supports it.</summary>
     /// <returns>Whether it did any.</returns>
@@ -347,20 +325,20 @@ internal sealed class StateMachine
 
     /// <summary>If a power failure undoes a client's addition, its key is still known, but not its limits.</summary>
     private bool IsRefused(ClientInfo rights, int version) => rights.IsRevoked
-        || (!rights.Exists && _config.HasAdministrators && version >= ProtocolFeatures.RefusesNonMembers);
+        || (!rights.Exists && config.HasAdministrators && version >= ProtocolFeatures.RefusesNonMembers);
 
     private int ExecuteOrdered(ClientId client, ClientInfo? rights, ReadOnlySpan<byte> operation)
     {
-        int length = _service.Execute(new ExecutionContext(client, _time.Logical, ReadOnly: false, Parts: _leases.Parts)
+        int length = service.Execute(new ExecutionContext(client, _time.Logical, ReadOnly: false, Parts: leases.Parts)
         {
             ClockNanos = _time.Clock,
             ElapsedNanos = _time.Elapsed,
             SpaceLimit = Replies.SpaceLimit,
             Rights = rights,
-            Clients = rights is null ? _members.InForce.Clients : null,
+            Clients = rights is null ? members.InForce.Clients : null,
             Version = _version,
         }, operation, _result);
-        if (_pages.IsDamaged)
+        if (pages.IsDamaged)
         {
             throw new DamagedStateException("the service went on though it met a damaged page");
         }
@@ -376,32 +354,32 @@ internal sealed class StateMachine
 
     /// <summary>Whether a slot's last reply may still be rolled back.</summary>
     public bool IsTentativeReply(int client, int slot) =>
-        _executedIn[(client * _config.SlotsPerClient) + slot] > LastCommitted.Value;
+        _executedIn[(client * config.SlotsPerClient) + slot] > LastCommitted.Value;
 
     /// <summary>The bytes of state that the service uses, if it counts them.</summary>
-    public long? SpaceUsed => _service.SpaceUsed;
+    public long? SpaceUsed => service.SpaceUsed;
 
     /// <summary>
     /// Whether the service takes an operation of this size, and every replica's build can read it. The latter stays
     /// true while the state is being replaced.
     /// </summary>
-    public bool TakesBulk(int operationBytes) => operationBytes <= _service.MaxOperationBytes
+    public bool TakesBulk(int operationBytes) => operationBytes <= service.MaxOperationBytes
         && (_allReadBulk = _allReadBulk || TryRead(static m => m.Replies.Version) >= ProtocolFeatures.BulkRequests);
 
-    public bool IsReadOnly(in Request request) => _service.IsReadOnly(request.Operation);
+    public bool IsReadOnly(in Request request) => service.IsReadOnly(request.Operation);
 
     /// <summary>Executes a read-only request; <see cref="CompleteRead"/> gives its result.</summary>
     /// <returns>The length of the result.</returns>
     public int Read(in Request request)
     {
-        _pages.ReadOnlyGuard = true;
+        pages.ReadOnlyGuard = true;
         _resultPages.Clear();
-        ClientInfo rights = _members.InForce.Clients[_config.ClientIndex(request.Client)];
+        ClientInfo rights = members.InForce.Clients[config.ClientIndex(request.Client)];
         (BatchTime time, int version) = (Replies.Time, (int)Replies.Version);
         try
         {
-            return IsRefused(rights, version) ? _service.Refuse(request.Operation, _result) : _service.Execute(
-                new ExecutionContext(request.Client, time.Logical, ReadOnly: true, _resultPages, _leases.Parts)
+            return IsRefused(rights, version) ? service.Refuse(request.Operation, _result) : service.Execute(
+                new ExecutionContext(request.Client, time.Logical, ReadOnly: true, _resultPages, leases.Parts)
                 {
                     ClockNanos = time.Clock,
                     ElapsedNanos = time.Elapsed,
@@ -412,7 +390,7 @@ internal sealed class StateMachine
         }
         finally
         {
-            _pages.ReadOnlyGuard = false;
+            pages.ReadOnlyGuard = false;
         }
     }
 

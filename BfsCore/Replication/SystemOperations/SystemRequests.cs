@@ -15,7 +15,8 @@ internal sealed class SystemRequests(ReplicaCore core, PendingRequests pending, 
         ulong counter = core.Keys.NextCounter();
         byte[] request = new byte[Request.SizeFor(operation.Length, core.Format) + Request.SignatureBytes];
         int size = Request.Write(request, core.Format, new ClientId(core.Id.Value), 0, readOnly: false,
-            Peers.Incarnation(core.Peers.Applied, core.Id), counter, Request.AllReplicas, RequestFlags.None, operation);
+            MemberChain.Incarnation(core.Peers.Applied, core.Id), counter, Request.AllReplicas, RequestFlags.None,
+            operation);
         Request.MarkSigned(request, size);
         core.Keys.SignRequest(request);
         return (counter, request);

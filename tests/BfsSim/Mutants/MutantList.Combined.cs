@@ -6,10 +6,10 @@ public static partial class MutantList
     private static readonly Mutant[] _combined =
     [
         new("replay-members", "execution follows the members that the state names, on every path",
-            "membership.md, Members", Engine("StateMachine/StateMachine"), "_members.Follow(Replies.Members.Digest);",
+            "membership.md, Members", Engine("StateMachine/StateMachine"), "members.Follow(Replies.Members.Digest);",
             ""),
         new("members-missing", "execution waits for a member change that the state names", "membership.md, Members",
-            Engine("StateMachine/StateMachine"), "IsWhole && _members.Missing.IsZero", "IsWhole"),
+            Engine("StateMachine/StateMachine"), "IsWhole && members.Missing.IsZero", "IsWhole"),
         new("members-durable", "a member change is confirmed only when it is durable", "membership.md, Members",
             Engine("SystemOperations/MemberConfirmation"), "seq <= machine.LastCommitted && seq <= disk.Durable",
             "seq <= machine.LastCommitted && disk is not null"),
@@ -60,7 +60,7 @@ public static partial class MutantList
         },
         new("key-asked", "a forwarded request does not use up its client's KEY-REQUEST",
             "transport.md, Between machines", "BfsCore/Messages/Authentication/ReplicaKeys.cs",
-            "|| source != _askedAt[index - _config.N]", "")
+            "|| source != _askedAt[index - config.N]", "")
         {
             Stops = true,
             Seeds = 5000,

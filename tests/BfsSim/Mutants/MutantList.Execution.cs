@@ -19,8 +19,8 @@ public static partial class MutantList
             Profile = SimProfiles.UndoneName,
         },
         new("rollback-service", "a rollback tells the service, which drops what it derived from the state",
-            "§5.1.2, pitfall 26", Engine("StateMachine/StateMachine"), "_pages.RollbackTo(checkpoint); if (IsWhole)",
-            "_pages.RollbackTo(checkpoint); if (IsWhole && Diverged)")
+            "§5.1.2, pitfall 26", Engine("StateMachine/StateMachine"), "pages.RollbackTo(checkpoint); if (IsWhole)",
+            "pages.RollbackTo(checkpoint); if (IsWhole && Diverged)")
         {
             Profile = SimProfiles.FilesName,
         },
@@ -34,7 +34,7 @@ public static partial class MutantList
         },
         new("tentative-view", "tentative replies make a certificate only if they are of one view", "§5.1.2",
             "BfsCore/Client/ClientSlot.cs",
-            "_views[BitOperations.TrailingZeroCount(rest)] == _views[replica] ?", "true ?")
+            "WhoHas(_views[replica], _views, InStateOf(replica))", "InStateOf(replica)")
         {
             Profile = SimProfiles.LeaverName,
         },
@@ -55,7 +55,7 @@ public static partial class MutantList
         },
         new("read-state", "tentative replies to a read make a certificate only if they are of one state", "§5.1.3",
             "BfsCore/Client/ClientSlot.cs",
-            "ulong rest = InStateOf(replica);", "ulong rest = ReadOnly ? _received : InStateOf(replica);")
+            "_views, InStateOf(replica)", "_views, ReadOnly ? _received : InStateOf(replica)")
         {
             Profile = SimProfiles.ReaderName,
         },

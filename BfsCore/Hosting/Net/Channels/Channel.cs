@@ -134,10 +134,8 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
                 _opening.RemoveAt(0);
                 _usedKey = Math.Max(_usedKey - 1, -1);
             }
-        }
-        // A client that has just started sends nothing before the replica has used its key, so the replica asks too.
-        if (chosenHere || both)
-        {
+            // A client that has just started sends nothing before the replica has used its key, so the replica asks
+            // too.
             (_ownKey, _ownKeyKnown) = ((uint)counter, false);
         }
         if (!chosenHere || both)
@@ -172,7 +170,6 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     }
 
     /// <summary>Opens a packet; the contents are messages as in a <see cref="Bundle"/>, or a fragment.</summary>
-    /// <param name="buffer">Receives the contents.</param>
     public Opened Open(ReadOnlySpan<byte> packet, Span<byte> buffer, long nowMicros, out ReadOnlySpan<byte> contents)
     {
         contents = buffer = buffer[..(packet.Length - SealedPacket.OverheadBytes)];

@@ -45,7 +45,7 @@ internal sealed class Channels : IDisposable
     public Channels(ClusterConfig config, UdpSocket socket, int receiveWindow)
     {
         (_config, _socket, _receiveWindow) = (config, socket, receiveWindow);
-        _peers = new Peer?[config.N + config.Clients.Count];
+        _peers = new Peer?[config.PrincipalCount];
         MonitorProtocol.WriteQuery(_query, nonce: 0);
         _envelope = MemberEnvelope.IsWanted(config) ? new MemberEnvelope(config.EnvelopeSecret) : null;
     }
@@ -138,17 +138,18 @@ internal sealed class Channels : IDisposable
     /// </summary>
     public bool Send(int principal, ReadOnlySpan<byte> message)
     {
+        Peer? peer = _peers[_config.PlaceOf(principal)];
         if (_envelope is not null && MemberEnvelope.Carries(message))
         {
-            SendMembership(_peers[_config.PlaceOf(principal)], message);
+            SendMembership(peer, message);
             return true;
         }
-        if (_peers[_config.PlaceOf(principal)] is { IsLegacy: true })
+        if (peer is { IsLegacy: true })
         {
             return false;
         }
         bool brings = BringsKeys(TagOf(message));
-        if (_peers[_config.PlaceOf(principal)] is { } peer && (!brings || peer.Channel.IsEstablished))
+        if (peer is not null && (!brings || peer.Channel.IsEstablished))
         {
             peer.Channel.Send(message, WaitSet.ClockMicros);
         }
@@ -273,7 +274,7 @@ internal sealed class Channels : IDisposable
             {
                 peer.Channel.Source = source;
             }
-            if (!IsClient(peer.Channel.Peer) && peer.Channel.Address is { } address)
+            else if (peer.Channel.Address is { } address)
             {
                 HeardAt?.Invoke(peer.Channel.Peer, address);
             }

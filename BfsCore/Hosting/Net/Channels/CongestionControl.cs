@@ -6,7 +6,7 @@ namespace BfsCore.Hosting.Net;
 /// counts (Cardwell and others, <i>BBR: Congestion-Based Congestion Control</i>, 2016). Heavy loss means that a buffer
 /// on the path is too small, and shrinks the window.
 /// </summary>
-internal sealed class CongestionControl
+internal sealed class CongestionControl(int packetBytes)
 {
     public const long FirstRoundTripMicros = 50_000;
 
@@ -31,7 +31,6 @@ internal sealed class CongestionControl
     /// <summary>The loss rate is taken over so many packets; more than an eighth is not random.</summary>
     private const int LossSample = 128;
 
-    private readonly int _packetBytes;
     private long _least = long.MaxValue;
     private long _leastBefore = long.MaxValue;
     private long _leastSinceMicros;
@@ -48,8 +47,6 @@ internal sealed class CongestionControl
     private int _burstPackets = MinReceiveWindow;
     private int _sampleSent;
     private int _sampleLost;
-
-    public CongestionControl(int packetBytes) => _packetBytes = packetBytes;
 
     /// <summary>Bytes that were acknowledged.</summary>
     public long DeliveredBytes { get; private set; }
@@ -71,7 +68,7 @@ internal sealed class CongestionControl
     private long Least => Math.Min(_least, _leastBefore);
 
     /// <summary>The most bytes in flight.</summary>
-    public long WindowBytes => ((long)_burstPackets * _packetBytes)
+    public long WindowBytes => ((long)_burstPackets * packetBytes)
         + (RoundTripMicros == 0 ? 0 : Math.Max(_rate, _rateBefore) * 5 / 4 * Least / 1_000_000);
 
     /// <summary>How many packets the peer's socket can buffer.</summary>
@@ -91,7 +88,7 @@ internal sealed class CongestionControl
         if (nowMicros > _creditMicros)
         {
             long earned = Math.Min(nowMicros - _creditMicros, 1_000_000) * 2 * window / Math.Max(RoundTripMicros, 100);
-            _creditBytes = Math.Min((long)_burstPackets * _packetBytes, _creditBytes + earned);
+            _creditBytes = Math.Min((long)_burstPackets * packetBytes, _creditBytes + earned);
             _creditMicros = nowMicros;
         }
         return inFlightBytes < window && _creditBytes > 0;

@@ -50,7 +50,6 @@ internal sealed class PacketSender
         _waiting = new OutgoingPackets(spare, _mtu, _requests);
     }
 
-    /// <summary>The number of the next packet.</summary>
     public long Next { get; private set; }
 
     /// <summary>Since the last acknowledgment, up to a bound.</summary>

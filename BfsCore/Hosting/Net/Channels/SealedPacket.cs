@@ -52,12 +52,8 @@ internal readonly record struct PacketNumber(ulong Incarnation, long Value)
     private const long MaxValue = (1L << ValueBits) - 1;
 
     /// <summary>The first number of a new incarnation.</summary>
-    public static PacketNumber First()
-    {
-        Span<byte> random = stackalloc byte[sizeof(ulong)];
-        RandomNumberGenerator.Fill(random);
-        return new PacketNumber(BinaryPrimitives.ReadUInt64LittleEndian(random) >> 16, 0);
-    }
+    public static PacketNumber First() =>
+        new(BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))) >> 16, 0);
 
     public static PacketNumber Read(ReadOnlySpan<byte> nonce)
     {

@@ -69,7 +69,6 @@ internal sealed class PlainSender(UdpSocket socket, SocketAddress?[] replicas, M
         }
     }
 
-    /// <summary>Queues the pending bundles in the socket.</summary>
     public void Flush()
     {
         foreach (BundleBuffer bundle in _pending)

@@ -36,12 +36,14 @@ internal static class ReplicaAddresses
         address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
 
     /// <summary>Whether a socket of this machine can have the address.</summary>
-    public static bool CanBind(IPAddress address)
+    public static bool CanBind(IPAddress address) => CanBindTo(new IPEndPoint(address, 0));
+
+    public static bool CanBindTo(IPEndPoint local)
     {
         try
         {
-            using var socket = new Socket(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
-            socket.Bind(new IPEndPoint(address, 0));
+            using var socket = new Socket(local.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            socket.Bind(local);
             return true;
         }
         catch (SocketException)

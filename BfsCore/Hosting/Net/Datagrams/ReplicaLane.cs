@@ -82,8 +82,7 @@ internal static unsafe class ReplicaLane
             {
                 // What is left to skip: the remaining words and the port, two instructions each, and the return.
                 byte skip = (byte)((2 * (words - 1 - i)) + 3);
-                uint word = (uint)(address[4 * i] << 24 | address[(4 * i) + 1] << 16 | address[(4 * i) + 2] << 8
-                    | address[(4 * i) + 3]);
+                uint word = System.Buffers.Binary.BinaryPrimitives.ReadUInt32BigEndian(address.AsSpan(4 * i));
                 program.Add(new Filter(LoadWord, 0, 0, at + (uint)(4 * i)));
                 program.Add(new Filter(JumpIfEqual, 0, skip, word));
             }

@@ -61,7 +61,7 @@ internal sealed class RecordSocket : IDisposable
         StreamHandshake.WriteSender(handshake, Keys.Self);
         Salt(handshake);
         _sealing!.SealHeader(Keys.Sealing!, default, handshake.AsSpan(StreamHandshake.SaltBytes));
-        Send(handshake.AsSpan(StreamHandshake.GreetingBytes));
+        _socket.SendAll(handshake.AsSpan(StreamHandshake.GreetingBytes));
     }
 
     /// <summary>Before the first record.</summary>
@@ -79,8 +79,8 @@ internal sealed class RecordSocket : IDisposable
         {
             Span<byte> alone = stackalloc byte[RecordHeader.SizeBytes];
             _sealing!.SealHeader(secret, header, alone);
-            Send(alone);
-            Send(message);
+            _socket.SendAll(alone);
+            _socket.SendAll(message);
             return;
         }
         byte[] buffer = ArrayPool<byte>.Shared.Rent(
@@ -90,7 +90,7 @@ internal sealed class RecordSocket : IDisposable
         {
             int bytes = Math.Min(message.Length, RecordHeader.SegmentBytes);
             _sealing.Seal(protection, message[..bytes], buffer.AsSpan(start, bytes + RecordCipher.SealBytes));
-            Send(buffer.AsSpan(0, start + bytes + RecordCipher.SealBytes));
+            _socket.SendAll(buffer.AsSpan(0, start + bytes + RecordCipher.SealBytes));
             message = message[bytes..];
         }
         ArrayPool<byte>.Shared.Return(buffer);
@@ -157,21 +157,5 @@ internal sealed class RecordSocket : IDisposable
         _opening = new RecordCipher(salt, Keys.Peer, Keys.Self);
     }
 
-    private void Fill(Span<byte> bytes)
-    {
-        while (!bytes.IsEmpty)
-        {
-            int count = _socket.Receive(bytes);
-            Require(count > 0, "the peer has closed the stream");
-            bytes = bytes[count..];
-        }
-    }
-
-    private void Send(ReadOnlySpan<byte> bytes)
-    {
-        while (!bytes.IsEmpty)
-        {
-            bytes = bytes[_socket.Send(bytes)..];
-        }
-    }
+    private void Fill(Span<byte> bytes) => Require(_socket.TryFill(bytes), "the peer has closed the stream");
 }

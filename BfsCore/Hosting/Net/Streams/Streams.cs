@@ -48,7 +48,7 @@ internal sealed class Streams : IDisposable
     public Streams(ClusterConfig config, IStreamHost host, bool isClient, bool onOneMachine)
     {
         (_config, _host, _isClient, _onOneMachine) = (config, host, isClient, onOneMachine);
-        _byPlace = new StreamPeer?[config.N + config.Clients.Count];
+        _byPlace = new StreamPeer?[config.PrincipalCount];
         _settings = onOneMachine ? new(RecordProtection.None, OneMachineToleranceMicros, Wake)
             : new(config.Encryption == Encryption.Never ? RecordProtection.Authenticated : RecordProtection.Encrypted,
                 ToleranceMicros, Wake);

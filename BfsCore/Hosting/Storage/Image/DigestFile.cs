@@ -32,7 +32,6 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
         }
     }
 
-    /// <summary>Reads the digests of a family of pages.</summary>
     /// <returns>Whether they lead to the checkpoint's root.</returns>
     public bool TryReadVerified(long family, StateMeta meta, Span<Digest> digests)
     {
@@ -234,7 +233,6 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
         return below;
     }
 
-    /// <summary>Hashes in parallel.</summary>
     private static Digest[] Hash(byte[] content, int count)
     {
         const int Share = 256;

@@ -44,7 +44,6 @@ internal sealed class StateJournal
     /// <summary>What the image will be once the journal is applied.</summary>
     public StateMeta Target { get; }
 
-    /// <summary>The number of pages.</summary>
     public int Count => _table.Length / EntryBytes;
 
     /// <summary>The file lacks blocks, so it cannot serve as a reserve.</summary>
@@ -310,9 +309,7 @@ internal sealed class StateJournal
     private static bool HeaderIsValid(ReadOnlySpan<byte> header)
     {
         int digested = FormatOf(header) == OldFormat ? UsedOffset : ChecksumOffset;
-        Span<byte> checksum = stackalloc byte[32];
-        SHA256.HashData(header[..digested], checksum);
-        return checksum.SequenceEqual(header.Slice(digested, checksum.Length))
+        return SHA256.HashData(header[..digested]).AsSpan().SequenceEqual(header.Slice(digested, Digest.SizeBytes))
             && BinaryPrimitives.ReadUInt64LittleEndian(header) == Magic
             && FormatOf(header) is OldFormat or Format;
     }

@@ -89,13 +89,11 @@ internal readonly record struct StateMeta(
     /// </summary>
     public static uint VersionOf(ReadOnlySpan<byte> bytes)
     {
-        Span<byte> checksum = stackalloc byte[ChecksumBytes];
         if (bytes.Length < 12 + ChecksumBytes || BinaryPrimitives.ReadUInt64LittleEndian(bytes) != Magic)
         {
             return 0;
         }
-        SHA256.HashData(bytes[..^ChecksumBytes], checksum);
-        return checksum.SequenceEqual(bytes[^ChecksumBytes..])
+        return SHA256.HashData(bytes[..^ChecksumBytes]).AsSpan().SequenceEqual(bytes[^ChecksumBytes..])
             ? BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]) : 0;
     }
 

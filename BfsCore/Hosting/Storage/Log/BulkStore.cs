@@ -12,14 +12,13 @@ internal sealed record BulkOptions(
 /// Knows where each payload is, moves it from the spool to the image or into the log, and logs the moves. It runs on
 /// the replica's thread. The rules that comments cite are in docs/internals/state.md, "Bulk data".
 /// </summary>
-internal sealed class BulkStore : IImageTenant, IDisposable
+/// <param name="writeFailed">Called on any thread; <see cref="Reap"/> must follow.</param>
+internal sealed class BulkStore(IStorageSystem system, BulkOptions options, VoteLogFile log, StateFile state,
+    Spool spool, Action writeFailed) : IImageTenant, IDisposable
 {
-    private readonly VoteLogFile _log;
-    private readonly StateFile _state;
-    private readonly SharedImage _image;
-    private readonly Spool _spool;
-    private readonly Placer _placer;
-    private readonly int _regionPages;
+    private readonly SharedImage _image = state.Shared;
+    private readonly Placer _placer = new(system, spool, state.Shared, writeFailed);
+    private readonly int _regionPages = options.RegionPages;
 
     /// <summary>By request: the payloads that another record may refer to.</summary>
     private readonly Dictionary<Digest, Placement> _known = [];
@@ -33,17 +32,8 @@ internal sealed class BulkStore : IImageTenant, IDisposable
     private readonly PlacedPages _pages = new();
 
     /// <summary>The regions of earlier processes, which have strays until a save has ended.</summary>
-    private PageRange[] _inherited;
+    private PageRange[] _inherited = state.Shared.ReadRegions();
     private PageRange[] _regions = [];
-
-    /// <param name="writeFailed">Called on any thread; <see cref="Reap"/> must follow.</param>
-    public BulkStore(IStorageSystem system, BulkOptions options, VoteLogFile log, StateFile state, Spool spool,
-        Action writeFailed)
-    {
-        (_log, _state, _image, _spool, _regionPages) = (log, state, state.Shared, spool, options.RegionPages);
-        _placer = new Placer(system, spool, _image, writeFailed);
-        _inherited = _image.ReadRegions();
-    }
 
     public long LastSerial { get; set; }
 
@@ -79,7 +69,7 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         if (placement.Runs.Length > 0)
         {
             byte[] copy = placement.Runs.Any(run => run.Page == BlockRun.InLog) ? blocks.ToArray() : [];
-            BulkMove.Append(_log, placement.Stub.Serial, placement.Runs,
+            BulkMove.Append(log, placement.Stub.Serial, placement.Runs,
                 (run, into) => copy.AsSpan(run.Offset, run.Bytes).CopyTo(into));
         }
         stub = placement.Stub with { Seq = seq };
@@ -91,7 +81,7 @@ internal sealed class BulkStore : IImageTenant, IDisposable
     {
         stub = default;
         Reap();
-        if (!_state.TryShare() || !_spool.TryWrite(blocks, out int slot))
+        if (!state.TryShare() || !spool.TryWrite(blocks, out int slot))
         {
             return false;
         }
@@ -121,7 +111,7 @@ internal sealed class BulkStore : IImageTenant, IDisposable
             {
                 places[i] = BlockRun.Zeros;
             }
-            else if (!_state.MayPlace)
+            else if (!state.MayPlace)
             {
                 places[i] = BlockRun.InLog;
             }
@@ -239,7 +229,7 @@ internal sealed class BulkStore : IImageTenant, IDisposable
 
     private bool MayStay(Placement placement, SeqNum checkpoint)
     {
-        PagedState pages = _state.State;
+        PagedState pages = state.State;
         return placement is { IsReliable: true, IsEvacuated: false } && placement.Stub.Seq > checkpoint
             && placement.Pages.All(at => pages.NodeDigestAt(checkpoint, pages.Levels - 1, at.Page).IsZero);
     }
@@ -250,7 +240,7 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         foreach (Placement placement in placements)
         {
             BlockRun[] runs = [.. placement.Runs.Where(run => run.Page >= 0)];
-            BulkMove.Append(_log, placement.Stub.Serial, [.. runs.Select(run => run with { Page = BlockRun.InLog })],
+            BulkMove.Append(log, placement.Stub.Serial, [.. runs.Select(run => run with { Page = BlockRun.InLog })],
                 (run, into) => _image.Read(runs.First(r => r.First == run.First).Page * PagedState.PageBytes, into));
         }
         if (placements.Length == 0)
@@ -261,11 +251,11 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         Settle();
         try
         {
-            _log.Sync();
+            log.Sync();
         }
         catch (IOException e)
         {
-            _log.SyncFailed?.Invoke(e);
+            log.SyncFailed?.Invoke(e);
             throw;
         }
         Array.ForEach(placements, placement => placement.IsEvacuated = true);
@@ -277,12 +267,12 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         Forget(placement);
     }
 
-    private void MoveFromSpool(Placement placement, BlockRun[] runs) => BulkMove.Append(_log, placement.Stub.Serial,
-        runs, (run, into) => _spool.Read(Spool.OffsetOf(placement.Stub.Slot) + run.Offset, into));
+    private void MoveFromSpool(Placement placement, BlockRun[] runs) => BulkMove.Append(log, placement.Stub.Serial,
+        runs, (run, into) => spool.Read(Spool.OffsetOf(placement.Stub.Slot) + run.Offset, into));
 
     private void FreeSlot(Placement placement)
     {
-        _spool.Free(placement.Stub.Slot);
+        spool.Free(placement.Stub.Slot);
         placement.Stub = placement.Stub with { Slot = Spool.NoSlot };
     }
 

@@ -41,7 +41,6 @@ internal sealed class VoteLogPart : IDisposable
     private long _writtenTo;
     private long _endAtSync;
 
-    /// <summary>The position of the next record.</summary>
     private VoteLogPosition _next = VoteLogPosition.First(0);
 
     private VoteLogPart(IStorageFile file) => (_file, Length) = (file, file.Length);
@@ -72,10 +71,8 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>A power failure cut the generation's initial records.</summary>
     public bool IsTorn => End < Header.InitialEnd;
 
-    /// <summary>Bytes of records.</summary>
     public long Bytes => End - HeaderBytes;
 
-    /// <summary>Opens or creates a file.</summary>
     /// <param name="reserve">Bytes to preallocate for a new file; fewer if the disk is full.</param>
     public static VoteLogPart Open(IStorageSystem system, string path, long reserve)
     {
@@ -103,7 +100,6 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    /// <summary>Finds the last record.</summary>
     public void FindEnd()
     {
         _next = VoteLogPosition.First(Generation);
@@ -183,7 +179,6 @@ internal sealed class VoteLogPart : IDisposable
         return _pages.AsSpan(at, bytes);
     }
 
-    /// <summary>Writes the reserved record.</summary>
     /// <returns>Its content, valid until the next <see cref="Reserve"/>.</returns>
     public ReadOnlySpan<byte> Append()
     {
@@ -214,7 +209,6 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Stamps the generation with another boot id.</summary>
     public void Adopt(Guid boot) => WriteHeader(Header with { Boot = boot, IsClean = false });
 
-    /// <summary>Marks a clean stop.</summary>
     public void MarkClean() => WriteHeader(Header with { IsClean = true, CleanEnd = End });
 
     private void WriteHeader(in VoteLogHeader header)
@@ -254,7 +248,6 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    /// <summary>Makes all records durable.</summary>
     /// <exception cref="IOException">
     /// The sync failed. The kernel marks the pages clean anyway, so a retry reports no error.
     /// </exception>
