@@ -170,8 +170,13 @@ public sealed class BadInputTests : ClusterTest
         Refused("replica 2 does not run", Failed("replica", "stop", "2"));
         // One that was killed leaves its files as they were: it starts like any other.
         Bfs("replica", "start", "2");
-        KillReplica(2);
-        Refused("replica 2 does not run", Failed("replica", "stop", "2"));
+        // While its output is open, its monitor does not notice its end, as on a busy machine.
+        using (FileStream output = File.OpenWrite($"/proc/{Cluster.PidOf(2)}/fd/1"))
+        {
+            KillReplica(2);
+            using var closing = new Timer(_ => output.Dispose(), null, dueTime: 1_000, period: Timeout.Infinite);
+            Refused("replica 2 does not run", Failed("replica", "stop", "2"));
+        }
         Bfs("replica", "start", "2");
     }
 

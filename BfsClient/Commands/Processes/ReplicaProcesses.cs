@@ -208,8 +208,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
                 say($"replica {id.Value} does not run");
             }
         }
-        string?[] problems = Task.WhenAll(stopping.Concat(ending).Select(id => Task.Run(() => StopAndWaitAsync(id))))
-            .GetAwaiter().GetResult();
+        // A monitor may learn only now that its replica has died, and then reports that it saved nothing.
+        string?[] problems = Task.WhenAll([.. stopping.Select(id => Task.Run(() => StopAndWaitAsync(id))),
+            .. ending.Select(id => Task.Run(() => EndAsync(id)))]).GetAwaiter().GetResult();
         string[] failures = [.. problems.OfType<string>()];
         return failures.Length == 0 ? stopping : throw new CommandException(string.Join('\n', failures));
     }
@@ -221,7 +222,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// <exception cref="CommandException">It still runs.</exception>
     public void Remove(ReplicaId id)
     {
-        if (StopAndWaitAsync(id).GetAwaiter().GetResult() is { } problem && (PidOf(id) ?? MonitorOf(id)) is not null)
+        if (EndAsync(id).GetAwaiter().GetResult() is { } problem)
         {
             throw new CommandException(problem);
         }
@@ -357,6 +358,14 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             await Task.Delay(PollMillis).ConfigureAwait(false);
         }
         return problem;
+    }
+
+    /// <summary>Stops a replica that has nothing to save.</summary>
+    /// <returns>An error message if it or its monitor still runs.</returns>
+    private async Task<string?> EndAsync(ReplicaId id)
+    {
+        string? problem = await StopAndWaitAsync(id).ConfigureAwait(false);
+        return (PidOf(id) ?? MonitorOf(id)) is null ? null : problem;
     }
 
     private async Task<string?> RequestStopAsync(ReplicaId id)
