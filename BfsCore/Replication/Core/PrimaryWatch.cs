@@ -119,14 +119,22 @@ public sealed class PrimaryWatch(int n)
     /// <param name="waitedMicros">How long this replica has seen the request wait for the primary.</param>
     public void Complained(int client, long nowMicros, long waitedMicros)
     {
-        ref Client own = ref CollectionsMarshal.GetValueRefOrAddDefault(_clients, client, out _);
-        if (own.Complaints == 0 || nowMicros - own.LastMicros >= ComplaintMicros)
-        {
-            own.Complaints++;
-            own.LastMicros = nowMicros;
-        }
+        ref Client own = ref CountComplaint(client, nowMicros);
         own.Waits++;
         own.WaitedMicros += waitedMicros;
+    }
+
+    /// <summary>
+    /// Records a complaint whose request has not executed yet. Otherwise a slower primary would leave fewer complaints,
+    /// and none in most of the windows that an accomplice's requests fill.
+    /// </summary>
+    internal void StillWaits(int client, long nowMicros, long waitedMicros)
+    {
+        if (waitedMicros >= ComplaintMicros)
+        {
+            ref Client own = ref CountComplaint(client, nowMicros);
+            own.LongestMicros = Math.Max(own.LongestMicros, waitedMicros);
+        }
     }
 
     public void EnterView(View view, long nowMicros)
@@ -156,6 +164,17 @@ public sealed class PrimaryWatch(int n)
             && AddToDeficit(length, dueThroughput: (othersLeft ? 5 : 4) * Scale / 8) && TryAnotherPrimary(length);
         StartWindow(nowMicros);
         return isTooSlow;
+    }
+
+    private ref Client CountComplaint(int client, long nowMicros)
+    {
+        ref Client own = ref CollectionsMarshal.GetValueRefOrAddDefault(_clients, client, out _);
+        if (own.Complaints == 0 || nowMicros - own.LastMicros >= ComplaintMicros)
+        {
+            own.Complaints++;
+            own.LastMicros = nowMicros;
+        }
+        return ref own;
     }
 
     private void UpdateBaseline(long windowMicros)
@@ -251,8 +270,8 @@ public sealed class PrimaryWatch(int n)
                 continue;
             }
             work.Add(client.Work);
-            if (client.Complaints >= Complaints
-                && client.WaitedMicros / client.Waits * client.Work.Requests >= windowMicros / 3)
+            long estimated = client.WaitedMicros / Math.Max(client.Waits, 1) * client.Work.Requests;
+            if (client.Complaints >= Complaints && Math.Max(estimated, client.LongestMicros) >= windowMicros / 3)
             {
                 delayed++;
             }
@@ -291,5 +310,6 @@ public sealed class PrimaryWatch(int n)
         public long LastMicros;
         public int Waits;
         public long WaitedMicros;
+        public long LongestMicros;
     }
 }

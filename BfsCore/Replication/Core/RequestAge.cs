@@ -17,4 +17,7 @@ internal struct RequestAge(long sinceMicros)
 
     /// <summary>When the primary first proposed a batch that had room for the request, and left it out.</summary>
     public long? PassedOverMicros { get; set; }
+
+    /// <summary>The part of the wait in which the primary could have proposed a batch, and proposed none.</summary>
+    public long IdleMicros { get; set; }
 }

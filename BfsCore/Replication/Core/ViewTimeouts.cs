@@ -110,6 +110,10 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     public void Complained(int client, long nowMicros, long waitedMicros) =>
         _watch.Complained(client, nowMicros, waitedMicros);
 
+    /// <inheritdoc cref="PrimaryWatch.StillWaits"/>
+    public void StillWaits(int client, long nowMicros, long waitedMicros) =>
+        _watch.StillWaits(client, nowMicros, waitedMicros);
+
     /// <summary>A new batch has committed in this view: resets the backoff.</summary>
     public void Committed() => _timeoutDoublings = 0;
 

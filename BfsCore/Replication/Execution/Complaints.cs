@@ -6,7 +6,7 @@ namespace BfsCore.Replication;
 /// Measures the primary's share of a retransmitted request's latency, for <see cref="PrimaryWatch"/> (pitfall 9). Other
 /// batches may keep the window or the log full meanwhile. That explains a wait only until one of them passes the
 /// request over: it has room, or it has a later request and none of this client. A request is known to be later if its
-/// slot was already served during the wait.
+/// slot was already served during the wait. Batches do not explain the pauses between them either.
 /// </summary>
 internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Proposer proposer, Credits credits)
 {
@@ -38,22 +38,42 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
         // A batch that was learned from others has no time of proposal.
         if (pending.AnySigned && entry.PrePreparedMicros != 0)
         {
-            NotePassedOver(entry);
+            NoteWaits(entry);
         }
         _latestMicros = _latestBulkMicros = 0;
     }
 
-    private void NotePassedOver(LogEntry entry)
+    private void NoteWaits(LogEntry entry)
     {
         bool hasRoom = !proposer.IsFull(entry);
+        long opened = OpenedMicros(entry);
         for (StoredRequest? request = pending.FirstSigned; request is not null; request = pending.NextSigned(request))
         {
-            if (!request.IsFromSuspect && request.Age.SinceMicros < PassesOverUntil(entry, request, hasRoom))
+            if (request.IsFromSuspect)
+            {
+                continue;
+            }
+            if (request.Age.SinceMicros < PassesOverUntil(entry, request, hasRoom))
             {
                 request.Age.PassedOverMicros ??= entry.PrePreparedMicros;
             }
+            request.Age.IdleMicros += Math.Max(0, entry.PrePreparedMicros - Math.Max(opened, request.Age.SinceMicros));
+            if (!LackedCredit(request))
+            {
+                core.Timeouts.StillWaits(request.ClientIndex, core.NowMicros, BlamedMicros(request.Age));
+            }
         }
     }
+
+    /// <summary>The primary's part of a wait so far. Pauses count only if they dominate: each batch has one.</summary>
+    private long BlamedMicros(in RequestAge age)
+    {
+        long passedOver = core.NowMicros - (age.PassedOverMicros ?? core.NowMicros);
+        long busy = core.NowMicros - age.SinceMicros - age.IdleMicros;
+        return age.IdleMicros > 2 * busy ? Math.Max(age.IdleMicros, passedOver) : passedOver;
+    }
+
+    private bool LackedCredit(StoredRequest request) => PacedTraffic.IsPaced(request) && credits.WasQuorumShort;
 
     /// <summary>
     /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
@@ -63,8 +83,7 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     {
         long proposed = WasWithheld(entry) ? core.NowMicros : entry.PrePreparedMicros;
         long waited = proposed - ProposableMicros(entry, request);
-        if (waited > 2 * (core.NowMicros - proposed)
-            && !(PacedTraffic.IsPaced(request) && credits.WasQuorumShort))
+        if (waited > 2 * (core.NowMicros - proposed) && !LackedCredit(request))
         {
             core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
         }
@@ -93,13 +112,13 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     }
 
     /// <summary>When the primary could first have proposed the request.</summary>
-    private long ProposableMicros(LogEntry entry, StoredRequest request)
+    private long ProposableMicros(LogEntry entry, StoredRequest request) =>
+        request.Age.PassedOverMicros ?? Math.Max(request.ArrivedMicros, OpenedMicros(entry));
+
+    /// <summary>Since when the window and the log have had room for the batch.</summary>
+    private long OpenedMicros(LogEntry entry)
     {
-        if (request.Age.PassedOverMicros is { } passedOver)
-        {
-            return passedOver;
-        }
         long windowOpened = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
-        return Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
+        return Math.Max(windowOpened, core.Timeouts.LogOpenedMicros);
     }
 }

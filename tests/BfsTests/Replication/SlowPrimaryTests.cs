@@ -85,16 +85,19 @@ public sealed class SlowPrimaryTests
 
     /// <summary>
     /// The others are slower, and requests queue at the primary, whose window of batches in flight is full.
+    /// A lost proposal looks like a pause of the primary, but the rest of the wait is still not its fault.
     /// </summary>
-    [Fact]
-    public void Slow_votes_of_backups_are_not_blamed_on_the_primary()
+    [Theory]
+    [InlineData(1, int.MaxValue)]
+    [InlineData(6, 20)]
+    public void Slow_votes_of_backups_are_not_blamed_on_the_primary(int clients, int proposalsPerLoss)
     {
         using InMemoryCluster cluster = new InMemoryCluster(c => c with
         {
             ViewRotationCheckpoints = 0,
             MaxBatchRequests = 1,
             WindowSize = 1,
-        }).Start();
+        }, clients: clients).Start();
         var wire = new SlowWire(cluster, 1_000, (_, _, m) => m.Is(MessageTag.Prepare));
         long WorkFor(int seconds)
         {
@@ -103,9 +106,12 @@ public sealed class SlowPrimaryTests
             {
                 wire.PassUntil(() =>
                 {
-                    while (cluster.Clients[0].FreeSlots > 0)
+                    for (int client = 0; client < clients; client++)
                     {
-                        cluster.Clients[0].TryInvoke(Add, readOnly: false, cluster.Results[0].NextTag++);
+                        while (cluster.Clients[client].FreeSlots > 0)
+                        {
+                            cluster.Clients[client].TryInvoke(Add, readOnly: false, cluster.Results[client].NextTag++);
+                        }
                     }
                     return false;
                 });
@@ -115,6 +121,10 @@ public sealed class SlowPrimaryTests
 
         long fast = WorkFor(8);
         wire.Micros = 20_000;
+        Func<int, int, byte[], bool> slow = cluster.Filter;
+        int proposals = 0;
+        cluster.Filter = (to, from, m) =>
+            m.Is(MessageTag.PrePrepare) ? ++proposals % proposalsPerLoss != 0 : slow(to, from, m);
         Assert.InRange(WorkFor(20), 1, fast / 4);
         Assert.All(cluster.Replicas, r => Assert.Equal((0, true), (r.View.Value, r.ViewActive)));
     }
@@ -265,6 +275,34 @@ public sealed class SlowPrimaryTests
         watch.EnterView(default, now);
         Assert.Equal(0, Views(watch, ref now, 10, 1_000, 0));
         Assert.Equal(1, Views(watch, ref now, 70, 700_000, Clients, waitedMicros: 7_000_000));
+    }
+
+    /// <summary>The accomplice's requests end each window before the same client is served again.</summary>
+    [Theory]
+    [InlineData(900_000)]
+    [InlineData(5_000_000)]
+    public void A_primary_that_serves_an_accomplice_and_the_others_seldom_is_replaced(long delayMicros)
+    {
+        const int Accomplice = 2;
+        var watch = new PrimaryWatch(4);
+        long now = 0;
+        watch.EnterView(default, now);
+        Assert.Equal(0, Views(watch, ref now, 10, 1_000, 0));
+        for (; !watch.IsTooSlow(now, waiting: true, othersLeft: false, responseMicros: 1_000); now += 1_000)
+        {
+            Assert.InRange(now, 0, 30_000_000);
+            watch.Executed(0, Accomplice);
+            for (int client = 0; client < Accomplice; client++)
+            {
+                long waited = (now + (client * delayMicros / 2)) % delayMicros;
+                watch.StillWaits(client, now, waited);
+                if (waited == 0)
+                {
+                    watch.Complained(client, now, delayMicros);
+                    watch.Executed(0, client);
+                }
+            }
+        }
     }
 
     [Fact]
