@@ -241,7 +241,10 @@ public sealed class Relay : IDisposable
     {
         ValueTask<Outcome<FileAttributes>> asking =
             _stack.Files.GetAttrAsync(new Caller(_options.Mount.Uid ?? 0, 0), _stack.Root);
-        RunWhile(() => !asking.IsCompleted);
+        while (!asking.IsCompleted)
+        {
+            _loop.RunOnce();
+        }
         Outcome<FileAttributes> root = asking.Result;
         return root.Failed ? root.Error
             : new Caller(_options.Mount.Uid ?? root.Value.Uid, _options.Mount.Gid ?? root.Value.Gid);
