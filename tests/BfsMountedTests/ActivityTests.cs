@@ -27,6 +27,7 @@ public sealed class ActivityTests : ClusterTest
 
     /// <summary>One story, because a cluster and its mounts cost more than all of these checks.</summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void An_operator_sees_the_work_the_holders_of_locks_and_the_causes_of_waits()
     {
         string first = Cluster.Start("--size", "64M").Mount("first");

@@ -62,6 +62,7 @@ public sealed class CapabilityTests : ClusterTest
     public CapabilityTests() => SkipUnlessRoot("acts as other users");
 
     [Fact]
+    [Trait("Category", "Long")]
     public void The_users_of_a_container_change_an_overlay_that_root_has_mounted()
     {
         SkipWithoutOverlay();
@@ -133,6 +134,7 @@ public sealed class CapabilityTests : ClusterTest
 
     /// <summary>The kernel lets these calls pass, as it would for a caller with capabilities.</summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void A_user_who_just_lost_a_right_on_another_machine_is_not_taken_for_capable()
     {
         (string drive, string other) = CachingDriveAndAnother("rw");

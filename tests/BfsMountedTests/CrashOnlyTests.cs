@@ -35,6 +35,7 @@ public sealed class CrashOnlyTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_replica_whose_log_is_damaged_forms_no_majority_with_one_that_missed_a_sync()
     {
         string drive = Cluster.Start("--size", "64M", "--tolerate", "crashes").Mount("drive", "-o", "sync");

@@ -90,6 +90,7 @@ public sealed class DamagedFilesTests : ClusterTest
 
     /// <summary>As with a bad sector under a page that was right when it was compared.</summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void A_replica_that_cannot_read_its_memory_any_more_starts_again_and_repairs_itself()
     {
         string drive = Filled(bytes: 4_000_000);

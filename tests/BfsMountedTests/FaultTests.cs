@@ -145,6 +145,7 @@ public sealed class FaultTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void An_unreplicated_server_keeps_files_too()
     {
         string drive = Cluster.Start("--no-rep", "--size", "256M").Mount();

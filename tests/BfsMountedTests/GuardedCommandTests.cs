@@ -17,6 +17,7 @@ public sealed partial class GuardedCommandTests : ClusterTest
     private ClusterConfig Members => new MemberChanges(Cluster.Files, new Caution(DryRun: true, Force: false)).Members;
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Mistakes_are_refused_or_explained_and_lose_no_key()
     {
         Cluster.Start("--size", "64M");

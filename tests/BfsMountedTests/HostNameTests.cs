@@ -17,6 +17,7 @@ public sealed class HostNameTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Replace_needs_force_for_a_name_that_does_not_resolve()
     {
         Cluster.Init("--size", "64M", "--tolerate", "byzantine");

@@ -15,6 +15,7 @@ public sealed class LogLevelProcessTests : ClusterTest
     private string ReplicaLog => Cluster.Files.LogFile(s_id);
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_replica_starts_with_the_named_level_though_its_monitor_had_another()
     {
         Cluster.Variables[LogLevels.Variable] = "loud";

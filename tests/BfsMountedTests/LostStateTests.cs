@@ -17,6 +17,7 @@ public sealed class LostStateTests : ClusterTest
         LoseAndVote(lost: TestedCluster.N - 1, wasRecovering: true, powerFailed: false);
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Blank_replicas_wait_for_the_operator_after_a_power_failure_too() =>
         LoseAndVote(lost: TestedCluster.F + 1, wasRecovering: false, powerFailed: true);
 

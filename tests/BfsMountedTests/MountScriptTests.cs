@@ -47,6 +47,7 @@ public sealed class MountScriptTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void The_replicas_stay_for_another_drive_and_for_their_operator()
     {
         string first = Cluster.NewMountPoint("first");

@@ -63,6 +63,7 @@ public sealed class PowerFailureTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void The_drive_needs_no_operator_however_many_replicas_lost_their_power()
     {
         string drive = Cluster.Start("--size", "64M").Mount();

@@ -115,6 +115,7 @@ public sealed class ProcessTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Concurrent_starts_start_a_cluster_once()
     {
         Borrow();
@@ -166,6 +167,7 @@ public sealed class ProcessTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_newer_program_is_installed_when_a_stopped_replica_is_started()
     {
         Borrow();

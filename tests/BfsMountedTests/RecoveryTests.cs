@@ -100,6 +100,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
     /// §4.3.2: the state may be corrupt; reads stay right meanwhile, and the damage is named and repaired.
     /// </summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void Damaged_memory_is_named_repaired_and_kept()
     {
         string drive = Cluster.Start("--size", "256M").Mount();
@@ -128,6 +129,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
     /// Damage that no checkpoint knows of cannot be named; replaying the log repairs it all the same.
     /// </summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void Damaged_memory_above_the_last_checkpoint_is_repaired()
     {
         string drive = Cluster.Start("--size", "256M").Mount();

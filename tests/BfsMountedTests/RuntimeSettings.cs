@@ -5,6 +5,9 @@ namespace BfsTests.Mounted;
 /// <summary>For all processes that these tests start.</summary>
 internal static class RuntimeSettings
 {
+    /// <summary>Builds must run without this variable: the compiler does run for long.</summary>
+    public const string CompileDelay = "DOTNET_TC_CallCountingDelayMs";
+
     /// <summary>
     /// Replicas and relays are compiled ahead and live for seconds. Compiling their busy methods again would take a
     /// third of a cluster's processor time, so that is put off for hours.
@@ -12,7 +15,7 @@ internal static class RuntimeSettings
     [ModuleInitializer]
     internal static void Apply()
     {
-        Environment.SetEnvironmentVariable("DOTNET_TC_CallCountingDelayMs", "0x1000000");
+        Environment.SetEnvironmentVariable(CompileDelay, "0x1000000");
         Environment.SetEnvironmentVariable("DOTNET_ThreadPool_UnfairSemaphoreSpinLimit", "0");
     }
 }

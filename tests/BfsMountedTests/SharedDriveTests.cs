@@ -39,6 +39,7 @@ public sealed class SharedDriveTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_mount_that_was_suspended_sees_what_changed_meanwhile_and_holds_nobody_up_for_long()
     {
         (string first, string second) = BorrowTwoDrives(Fresh);

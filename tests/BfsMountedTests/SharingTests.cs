@@ -62,6 +62,7 @@ public sealed class SharingTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Names_and_sizes_are_current_and_open_files_outlive_their_names()
     {
         (string first, string second) = BorrowTwoDrives();
@@ -132,6 +133,7 @@ public sealed class SharingTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void An_evicted_mount_frees_its_lock_is_fenced_and_mounts_again()
     {
         (string first, string second) = BorrowTwoDrives();

@@ -134,6 +134,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_restore_of_the_whole_drive_asks_on_a_terminal() =>
         Assert.Equal("Roll the whole drive back\nnothing was changed\nnew\n", Cluster.Work(Drive, $"""
             {s_bfs}
@@ -144,6 +145,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
             """));
 
     [Fact]
+    [Trait("Category", "Long")]
     public void The_printed_undo_removes_a_path_that_is_not_utf_8() =>
         Assert.Equal("dry run\nback\ngone\n", Cluster.Work(Drive, $"""
             {s_bfs}

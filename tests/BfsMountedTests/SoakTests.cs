@@ -22,6 +22,7 @@ public sealed class SoakTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Programs_that_share_files_and_locks_on_three_mounts_see_what_the_manual_promises()
     {
         string report = Cluster.PathOf("report");

@@ -35,6 +35,7 @@ public sealed class StoredClusterTests : ClusterTest
     [InlineData("b27a0fb-clean.tar.xz")]
     [InlineData("8c01875-clean.tar.xz")]
     [InlineData("e3d3de78-clean.tar.xz")]
+    [Trait("Category", "Long")]
     public void A_drive_that_a_release_stopped_cleanly_opens_whole(string stored) => OpenWhole(stored, rebooted: true);
 
     [Theory]
@@ -68,6 +69,7 @@ public sealed class StoredClusterTests : ClusterTest
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Category", "Long")]
     public void A_cluster_that_log_replay_had_stopped_starts(bool rebooted)
     {
         string drive = Open("8c01875-diverged.tar.xz", rebooted, "--client", "1026");
@@ -92,6 +94,7 @@ public sealed class StoredClusterTests : ClusterTest
 
     /// <summary>The release confirmed a revocation before it was durable, and then accepted no other change.</summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void A_revocation_that_a_power_failure_undid_is_ordered_again()
     {
         string drive = Open("8c01875-unrevoked.tar.xz", rebooted: true, "--client", "1026");

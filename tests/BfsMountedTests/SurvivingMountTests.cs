@@ -46,6 +46,7 @@ public sealed class SurvivingMountTests : ClusterTest
     }
 
     [LoopDisksFact]
+    [Trait("Category", "Long")]
     public void Fsync_fails_if_a_write_was_undone_and_the_mount_goes_on()
     {
         Cluster.Init("--size", "256M");

@@ -27,6 +27,7 @@ public sealed class UpgradeTests : ClusterTest
     [Theory]
     [InlineData("8c01875", 7)]
     [InlineData("e3d3de78", 8)]
+    [Trait("Category", "Long")]
     public void Replicas_of_a_release_are_replaced_one_after_the_other_while_a_program_writes(string release,
         int version)
     {
@@ -82,6 +83,7 @@ public sealed class UpgradeTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_build_that_does_not_speak_the_version_of_the_others_says_so_and_a_later_one_goes_on()
     {
         Cluster.Variables[RunningReplica.TestVersionVariable] = $"{Later}";

@@ -8,6 +8,7 @@ namespace BfsTests.Mounted;
 public sealed class WorkTests : ClusterTest
 {
     [Fact]
+    [Trait("Category", "Long")]
     public void A_tree_is_unpacked_as_it_was_packed()
     {
         int files = TestSize.Of(600, longRun: 2000);
@@ -38,6 +39,7 @@ public sealed class WorkTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_program_of_50_files_is_compiled_in_parallel_and_runs()
     {
         string output = Work("""
@@ -70,6 +72,7 @@ public sealed class WorkTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Rsync_has_nothing_to_do_the_second_time()
     {
         string output = Work(Scripts.MakeTree("$LOCAL/tree", TestSize.Of(200, longRun: 500)) + """
@@ -95,6 +98,7 @@ public sealed class WorkTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void A_directory_of_many_files_is_filled_listed_and_emptied()
     {
         string count = Environment.GetEnvironmentVariable("BFS_TEST_FILES") ?? $"{TestSize.Of(2000, longRun: 5000)}";

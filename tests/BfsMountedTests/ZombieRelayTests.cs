@@ -34,6 +34,7 @@ public sealed class ZombieRelayTests : ClusterTest
         """;
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Mounting_again_and_unmounting_end_a_zombie_relay_and_its_waiting_calls()
     {
         Assert.SkipUnless(Environment.OSVersion.Version >= new Version(6, 6), "strict mounts map from Linux 6.6 on");

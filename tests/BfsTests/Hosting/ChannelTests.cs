@@ -122,6 +122,7 @@ public sealed class ChannelTests
     [InlineData(0.01, Encryption.Auto)]
     [InlineData(0.2, Encryption.Always)]
     [InlineData(0.2, Encryption.Never)]
+    [Trait("Category", "Slow")]
     public void Messages_of_every_size_arrive_despite_loss(double loss, Encryption encryption)
     {
         using var pair = new Pair(encryption) { Loss = loss };

@@ -198,6 +198,7 @@ public sealed class MembershipClientTests : IDisposable
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public async Task An_undone_acceptance_that_has_expired_is_reported_and_the_next_change_takes_its_place()
     {
         byte[] secret = new byte[Invitation.SecretBytes];

@@ -90,6 +90,7 @@ public sealed class SlowPrimaryTests
     [Theory]
     [InlineData(1, int.MaxValue)]
     [InlineData(6, 20)]
+    [Trait("Category", "Slow")]
     public void Slow_votes_of_backups_are_not_blamed_on_the_primary(int clients, int proposalsPerLoss)
     {
         using InMemoryCluster cluster = new InMemoryCluster(c => c with

@@ -13,6 +13,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
     public void Fixed_seeds_violate_nothing_and_miss_no_pair_of_features()
     {
         var results = new SimResult[FixedSeeds];
@@ -37,6 +38,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     [InlineData(14553)]
     [InlineData(16152)]
     [InlineData(500014)]
+    [Trait("Category", "Slow")]
     public void A_seed_with_power_failures_passes_without_a_reboot(long seed)
     {
         FeatureSet occurred = ((CombinedResult)Run(seed)).Occurred;
@@ -58,6 +60,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void The_same_seed_gives_the_same_trace()
     {
         for (long seed = 1; seed <= 4; seed++)

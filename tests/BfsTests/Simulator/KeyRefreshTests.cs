@@ -36,6 +36,7 @@ public sealed class KeyRefreshTests(ITestOutputHelper output)
     /// A slow network is not the primary's fault: its throughput is measured over windows long enough for progress.
     /// </summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Over_a_slow_network_a_primary_stays()
     {
         for (long seed = 1; seed <= Runs; seed++)

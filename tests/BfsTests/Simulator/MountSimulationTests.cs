@@ -15,6 +15,7 @@ public sealed class MountSimulationTests
         [47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(66).TraceHash, Run(66).TraceHash);
 
     [Fact]

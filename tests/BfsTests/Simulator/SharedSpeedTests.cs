@@ -368,6 +368,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
     [Theory]
     [InlineData(0, 1)]
     [InlineData(12, 31)]
+    [Trait("Category", "Slow")]
     public void A_mount_without_a_delegation_invalidates_nothing_in_one_that_works_elsewhere(int age, int pause) =>
         Run(2, async cluster =>
         {

@@ -12,6 +12,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     private static readonly int SoakSeeds = TestSize.Of(3, longRun: 100);
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void The_same_seed_gives_the_same_trace()
     {
         for (long seed = 1; seed <= 10; seed++)

@@ -39,6 +39,7 @@ public sealed class ModelTests
     /// model gives.
     /// </summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Random_changes_have_the_same_effect_in_a_batch_as_alone() =>
         Prop.ForAll(Steps, static steps =>
         {

@@ -56,6 +56,7 @@ public sealed class BulkLogTests
     [InlineData(false, 0)]
     [InlineData(true, (int)PowerLoss.Some)]
     [InlineData(true, (int)PowerLoss.All)]
+    [Trait("Category", "Slow")]
     public void A_stop_at_any_change_leaves_a_checkpoint_and_what_the_log_has_promised(bool failsPower, int loss)
     {
         for (int seed = 0; seed < TestSize.Of(1, 10); seed++)

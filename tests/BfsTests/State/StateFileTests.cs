@@ -357,6 +357,7 @@ public sealed class StateFileTests : IDisposable
     [InlineData("state.meta")]
     [InlineData("state.journal")]
     [InlineData("state.digests")]
+    [Trait("Category", "Slow")]
     public void Damaged_files_open_as_a_state_that_is_not_trusted(string name)
     {
         var random = new Random(1);
@@ -435,6 +436,7 @@ public sealed class StateFileTests : IDisposable
     [InlineData(true, false)]
     [InlineData(true, true)]
     [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
     public void A_stop_at_any_change_leaves_a_whole_checkpoint(bool goesOn, bool fillsUp)
     {
         int olds = 0;

@@ -343,6 +343,7 @@ public sealed class ClusterFileTests : IDisposable
 
     /// <summary>Any bytes give a cluster or a message, never another exception (pitfall 25's rule for files).</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Any_bytes_are_a_cluster_or_a_message()
     {
         ClusterFounder.Create(_directory, new ClusterPlan());

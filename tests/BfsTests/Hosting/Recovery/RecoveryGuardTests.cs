@@ -205,6 +205,7 @@ public sealed class RecoveryGuardTests : IDisposable
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public async Task The_watchdog_insists_only_with_enough_others_to_end_the_recovery()
     {
         _answers[2] = _answers[2] with { Activity = ReplicaActivity.Silent };

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace BfsTests.Library;
+namespace BfsTests.Mounted.Library;
 
 /// <summary>
 /// The packages as scripts/package.sh makes them, and the examples as projects outside the repository that use
@@ -64,6 +64,7 @@ public sealed class PackagedLibrary : IDisposable
         start.Environment["NUGET_PACKAGES"] = _directory.File("installed");
         start.Environment["NUGET_FALLBACK_PACKAGES"] = installed;
         start.Environment["MSBUILDDISABLENODEREUSE"] = "1";
+        start.Environment.Remove(RuntimeSettings.CompileDelay);
         using Process process = Process.Start(start)!;
         Task<string> errors = process.StandardError.ReadToEndAsync();
         Task<string> output = process.StandardOutput.ReadToEndAsync();

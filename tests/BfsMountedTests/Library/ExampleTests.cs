@@ -3,7 +3,7 @@ using System.IO.Compression;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsTests.Library;
+namespace BfsTests.Mounted.Library;
 
 /// <summary>The examples, built from the packages: four replicas as processes on loopback, and clients.</summary>
 [Trait("Category", "Slow")]

@@ -1,4 +1,4 @@
-namespace BfsTests.Library;
+namespace BfsTests.Mounted.Library;
 
 /// <summary>Editors build in Debug, where the compiler rejects some code that it accepts in Release.</summary>
 public sealed class DebugBuildTests
@@ -10,7 +10,8 @@ public sealed class DebugBuildTests
     {
         using var scratch = new ClusterFixture();
         string projects = Path.Combine(Repository.Root, "BfsFs.sln");
-        scratch.RunWithin(20 * 60_000, "dotnet", "build", projects, "-c", "Debug", "-v", "quiet",
-            "-p:RunAnalyzers=false", "-nodeReuse:false", "--artifacts-path", scratch.PathOf("artifacts")).Succeeded();
+        scratch.RunWithin(20 * 60_000, "env", "-u", RuntimeSettings.CompileDelay, "dotnet", "build", projects,
+            "-c", "Debug", "-v", "quiet", "-p:RunAnalyzers=false", "-p:GenerateDocumentationFile=false",
+            "-p:DebugType=none", "-nodeReuse:false", "--artifacts-path", scratch.PathOf("artifacts")).Succeeded();
     }
 }
