@@ -25,6 +25,9 @@ internal sealed class World : IDisposable
 
     private const int FoundingReplicaKeys = 100;
     private const long MaxEvents = 2_000_000;
+
+    /// <summary>A deserter floods for as long as the run lasts, which says nothing about the correct nodes.</summary>
+    private const long EventsPerDesertion = 40;
     private const long SmallServiceBytes = 1 << 20;
 
     /// <summary>Snapshots reserve about 3 MB.</summary>
@@ -195,7 +198,7 @@ internal sealed class World : IDisposable
             {
                 return false;
             }
-            SimulationException.Require(Events.Happened < MaxEvents, "the run does not come to an end");
+            SimulationException.Require(!HasTooManyEvents, "the run does not come to an end");
             Hash.Add(Events.NowMicros);
             if (next.Action is { } action)
             {
@@ -210,6 +213,9 @@ internal sealed class World : IDisposable
     }
 
     public void Dispose() => Array.ForEach(Machines, m => m.Node.Dispose());
+
+    private bool HasTooManyEvents => Events.Happened >= MaxEvents
+        && Events.Happened >= MaxEvents + (EventsPerDesertion * Tally["lies of Deserter"]);
 
     private void Deliver(int from, int to, byte[] message)
     {

@@ -31,6 +31,17 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Contains(results, result => result.Tally["losses reported to clients"] > 0);
     }
 
+    /// <summary>The liar says that it votes, so the replica waits 14 s before its cold restart.</summary>
+    [Fact]
+    [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
+    public void A_replica_that_lost_power_rejoins_while_a_liar_floods_the_others()
+    {
+        var result = (CombinedResult)Run(860181);
+        Assert.True(result.Occurred.Has(Feature.PartialPowerFailure));
+        Assert.InRange(result.Tally["lies of Deserter"], 50_000, long.MaxValue);
+    }
+
     /// <summary>These once needed a reboot of all. PowerFailureProgressTests has their events.</summary>
     [Theory]
     [InlineData(31190)]
