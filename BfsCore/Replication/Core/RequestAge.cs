@@ -18,6 +18,6 @@ internal struct RequestAge(long sinceMicros)
     /// <summary>When the primary first proposed a batch that had room for the request, and left it out.</summary>
     public long? PassedOverMicros { get; set; }
 
-    /// <summary>The part of the wait in which the primary could have proposed a batch, and proposed none.</summary>
+    /// <summary>The part of the wait in which the log had room, and no batch was in flight.</summary>
     public long IdleMicros { get; set; }
 }

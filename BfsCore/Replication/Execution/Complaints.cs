@@ -21,6 +21,9 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     /// <summary>Before this number a correct primary may have no room for another bulk request.</summary>
     private SeqNum _bulkFrom;
 
+    /// <summary>When the previous batch executed. From then until the next proposal, no batch was in flight.</summary>
+    private long _executedMicros;
+
     public void OnRequestExecuted(LogEntry entry, int requester, in Request request)
     {
         ref long proposed = ref _proposedMicros[core.PlaceOf(requester, request.Slot)];
@@ -41,34 +44,39 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
             NoteWaits(entry);
         }
         _latestMicros = _latestBulkMicros = 0;
+        _executedMicros = core.NowMicros;
     }
 
     private void NoteWaits(LogEntry entry)
     {
         bool hasRoom = !proposer.IsFull(entry);
-        long opened = OpenedMicros(entry);
+        long idleFrom = Math.Max(_executedMicros, core.Timeouts.LogOpenedMicros);
         for (StoredRequest? request = pending.FirstSigned; request is not null; request = pending.NextSigned(request))
         {
             if (request.IsFromSuspect)
             {
                 continue;
             }
-            if (request.Age.SinceMicros < PassesOverUntil(entry, request, hasRoom))
+            long since = request.Age.SinceMicros;
+            if (since < PassesOverUntil(entry, request, hasRoom))
             {
                 request.Age.PassedOverMicros ??= entry.PrePreparedMicros;
             }
-            request.Age.IdleMicros += Math.Max(0, entry.PrePreparedMicros - Math.Max(opened, request.Age.SinceMicros));
+            request.Age.IdleMicros += Math.Max(0, entry.PrePreparedMicros - Math.Max(idleFrom, since));
             if (!LackedCredit(request))
             {
-                core.Timeouts.StillWaits(request.ClientIndex, core.NowMicros, BlamedMicros(request.Age));
+                core.Timeouts.StillWaits(request.ClientIndex, core.NowMicros, BlamedMicros(entry, request.Age));
             }
         }
     }
 
-    /// <summary>The primary's part of a wait so far. Pauses count only if they dominate: each batch has one.</summary>
-    private long BlamedMicros(in RequestAge age)
+    /// <summary>
+    /// The primary's part of a wait, up to its proposal of a batch: the votes are the backups' part. Pauses count only
+    /// if they dominate, because the network puts one before each batch.
+    /// </summary>
+    private long BlamedMicros(LogEntry entry, in RequestAge age)
     {
-        long passedOver = core.NowMicros - (age.PassedOverMicros ?? core.NowMicros);
+        long passedOver = entry.PrePreparedMicros - (age.PassedOverMicros ?? entry.PrePreparedMicros);
         long busy = core.NowMicros - age.SinceMicros - age.IdleMicros;
         return age.IdleMicros > 2 * busy ? Math.Max(age.IdleMicros, passedOver) : passedOver;
     }
@@ -112,13 +120,13 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     }
 
     /// <summary>When the primary could first have proposed the request.</summary>
-    private long ProposableMicros(LogEntry entry, StoredRequest request) =>
-        request.Age.PassedOverMicros ?? Math.Max(request.ArrivedMicros, OpenedMicros(entry));
-
-    /// <summary>Since when the window and the log have had room for the batch.</summary>
-    private long OpenedMicros(LogEntry entry)
+    private long ProposableMicros(LogEntry entry, StoredRequest request)
     {
+        if (request.Age.PassedOverMicros is { } passedOver)
+        {
+            return passedOver;
+        }
         long windowOpened = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
-        return Math.Max(windowOpened, core.Timeouts.LogOpenedMicros);
+        return Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
     }
 }
