@@ -31,7 +31,10 @@ internal static class TimerMutants
         new("watch-waiting", "a request that still waits counts in each window", Pace, Engine("Core/PrimaryWatch"),
             "if (waitedMicros >= ComplaintMicros)", "if (waitedMicros < 0)"),
         new("watch-pauses", "full batches do not explain the pauses between them", Pace, Engine("Execution/Complaints"),
-            "age.IdleMicros > 2 * busy", "busy < 0"),
+            "age.IdleMicros > 2 * busy", "busy < 0")
+        {
+            Survives = "seeds 2 and 19 replace that primary by chance; StallingPrimaryTests sees it",
+        },
         new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
             Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
         new("complain-more", "a client signs more while the primary favors signed requests", Pace,
