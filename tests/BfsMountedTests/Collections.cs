@@ -15,5 +15,9 @@ public sealed class RecoveringTests : ICollectionFixture<SharedCluster>;
 [CollectionDefinition("Restarting")]
 public sealed class RestartingTests : ICollectionFixture<SharedCluster>;
 
+/// <summary>Builds and the examples' clients have time limits, so no other cluster runs beside them.</summary>
+[CollectionDefinition("Building", DisableParallelization = true)]
+public sealed class BuildingTests;
+
 [CollectionDefinition("Rings", DisableParallelization = true)]
 public sealed class TestsWithRings : ICollectionFixture<RingSwitch>, ICollectionFixture<SharedCluster>;

@@ -5,7 +5,7 @@ namespace BfsTests.Mounted;
 /// <summary>For all processes that these tests start.</summary>
 internal static class RuntimeSettings
 {
-    /// <summary>Builds must run without this variable: the compiler does run for long.</summary>
+    /// <summary>Builds and the examples run without this variable: they are busy for long.</summary>
     public const string CompileDelay = "DOTNET_TC_CallCountingDelayMs";
 
     /// <summary>

@@ -1,6 +1,7 @@
 namespace BfsTests.Mounted.Library;
 
 /// <summary>Editors build in Debug, where the compiler rejects some code that it accepts in Release.</summary>
+[Collection("Building")]
 public sealed class DebugBuildTests
 {
     [Fact]

@@ -6,6 +6,7 @@ using BfsCore.Hosting;
 namespace BfsTests.Mounted.Library;
 
 /// <summary>The examples, built from the packages: four replicas as processes on loopback, and clients.</summary>
+[Collection("Building")]
 [Trait("Category", "Slow")]
 [Trait("Category", "Long")]
 public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<PackagedLibrary>, IDisposable
@@ -126,7 +127,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
 
     private void Start(int replica)
     {
-        var start = new ProcessStartInfo("dotnet", [_program, $"{replica}"]) { WorkingDirectory = _directory };
+        ProcessStartInfo start = StartInfo($"{replica}");
         start.RedirectStandardError = true;
         _replicas[replica] = Process.Start(start)!;
         _replicas[replica]!.ErrorDataReceived += (_, _) => { };
@@ -161,12 +162,16 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
 
     private Process Launch(params string[] arguments)
     {
-        ProcessStartInfo start = new("dotnet", [_program, .. arguments])
-        {
-            WorkingDirectory = _directory,
-            RedirectStandardOutput = true,
-        };
+        ProcessStartInfo start = StartInfo(arguments);
+        start.RedirectStandardOutput = true;
         return Process.Start(start)!;
+    }
+
+    private ProcessStartInfo StartInfo(params string[] arguments)
+    {
+        ProcessStartInfo start = new("dotnet", [_program, .. arguments]) { WorkingDirectory = _directory };
+        start.Environment.Remove(RuntimeSettings.CompileDelay);
+        return start;
     }
 
     private static string End(Process process)
@@ -175,6 +180,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
         {
             Task<string> output = process.StandardOutput.ReadToEndAsync();
             bool hasEnded = process.WaitForExit(Timeout);
+            process.Kill();
             Assert.True(hasEnded, "a client has no answer");
             Assert.Equal(0, process.ExitCode);
             return output.Result.TrimEnd('\n');
