@@ -36,7 +36,8 @@ internal sealed class StallingPrimary(StallPlan plan, ClusterConfig config, Func
 
     // The most requests in a second before the attack, and those of the present second.
     private int _bestRate = 1;
-    private (long Second, int Requests) _counted;
+    private long _second;
+    private readonly HashSet<Digest> _requestsOfSecond = [];
 
     public long DeadlineMicros =>
         _held.TryPeek(out _, out (long DueMicros, long) next) ? next.DueMicros : long.MaxValue;
@@ -64,7 +65,7 @@ internal sealed class StallingPrimary(StallPlan plan, ClusterConfig config, Func
         }
         if (nowMicros < _beganMicros)
         {
-            Count(nowMicros);
+            Count(request.Digest, nowMicros);
             return false;
         }
         if (plan.Cover != Cover.None && request.Client == config.Clients[^1].Id)
@@ -101,13 +102,16 @@ internal sealed class StallingPrimary(StallPlan plan, ClusterConfig config, Func
         }
     }
 
-    private void Count(long nowMicros)
+    /// <summary>Copies do not count: with too high a rate, a halving primary would delay nothing.</summary>
+    private void Count(Digest request, long nowMicros)
     {
-        if (_counted.Second != nowMicros / SecondMicros)
+        if (_second != nowMicros / SecondMicros)
         {
-            _counted = (nowMicros / SecondMicros, 0);
+            _second = nowMicros / SecondMicros;
+            _requestsOfSecond.Clear();
         }
-        _bestRate = Math.Max(_bestRate, ++_counted.Requests);
+        _requestsOfSecond.Add(request);
+        _bestRate = Math.Max(_bestRate, _requestsOfSecond.Count);
     }
 
     private bool TryKeep(in Request request, long nowMicros, Func<long> dueMicros)

@@ -10,27 +10,33 @@ namespace BfsTests.Simulator;
 /// </summary>
 public sealed class StallingPrimaryTests(ITestOutputHelper output)
 {
+    /// <summary>The worst primary leaves less than this, and each other one more.</summary>
+    private const int WorstPerMille = 600;
+
     public static TheoryData<int> Plans { get; } =
         [.. Enumerable.Range(0, StallPlan.All.Count).Where(plan => StallPlan.All[plan] != StallPlan.Worst)];
 
     [Fact]
     [Trait("Category", "Slow")]
-    public void Clients_keep_their_service_under_the_worst_primary() => Run(StallPlan.Worst);
+    public void Clients_keep_their_service_under_the_worst_primary() =>
+        Assert.InRange(Run(StallPlan.Worst), 400, WorstPerMille);
 
     [Theory]
     [Trait("Category", "Slow")]
     [Trait("Category", "Long")]
     [MemberData(nameof(Plans))]
-    public void Clients_keep_their_service_under_each_primary(int plan) => Run(StallPlan.All[plan]);
+    public void Clients_keep_their_service_under_each_primary(int plan) =>
+        Assert.InRange(Run(StallPlan.All[plan]), WorstPerMille, 1_100);
 
-    private void Run(StallPlan plan)
+    /// <returns>The throughput that clients keep, per mille.</returns>
+    private long Run(StallPlan plan)
     {
         using Simulation simulation = SimProfiles.Simulate(1, options => SimProfiles.Stalled(options, plan));
         Tally tally = simulation.Run().Tally;
         (long perMille, long millis) = (tally[ServiceLevelChecker.ThroughputName], tally[ServiceLevelChecker.WaitName]);
         output.WriteLine($"{plan}: {perMille} per mille, at most {millis} ms, view {tally["highest view"]}");
         Assert.NotEqual(0, tally["lies of Staller"]);
-        Assert.InRange(perMille, 400, 1_100);
         Assert.InRange(millis, 0, 10_000);
+        return perMille;
     }
 }
