@@ -106,22 +106,26 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
         && ((op is not (FileOp.Changes or FileOp.Fenced or FileOp.SetLocks) && arguments.Handle() == file)
             // The root's handle is a common pattern of bytes, and file content may hold any.
             || (file != FileHandle.Root && op is not (FileOp.Read or FileOp.Open or FileOp.GetExtended)
-                && HasHandle(result, file)));
+                && HasHandle(result, file, Exists)));
 
-    /// <summary>Not where the bytes are one handle's generation and the next one's inode.</summary>
-    private bool HasHandle(ReadOnlySpan<byte> result, FileHandle file)
+    /// <summary>Not where the bytes begin or end in the middle of another file's handle.</summary>
+    internal static bool HasHandle(ReadOnlySpan<byte> result, FileHandle file, Func<FileHandle, bool> exists)
     {
-        for (int at; (at = result.IndexOf(BitConverter.GetBytes(file.Packed))) >= 0;)
+        const int Half = sizeof(uint);
+        for (int from = 0, at; (at = result[from..].IndexOf(BitConverter.GetBytes(file.Packed))) >= 0; from += Half)
         {
-            result = result[(at + sizeof(uint))..];
-            FileHandle next = new WireReader(result).Handle();
-            if (!Volume.InodeExists(next.Inode) || Volume.PeekInode(next.Inode).Generation != next.Generation)
+            from += at;
+            bool beginsInOther = from >= Half && exists(new WireReader(result[(from - Half)..]).Handle());
+            if (!beginsInOther && !exists(new WireReader(result[(from + Half)..]).Handle()))
             {
                 return true;
             }
         }
         return false;
     }
+
+    private bool Exists(FileHandle file) =>
+        Volume.InodeExists(file.Inode) && Volume.PeekInode(file.Inode).Generation == file.Generation;
 
     private void Count(string name, bool hasOccurred, in ExecutionContext context)
     {
