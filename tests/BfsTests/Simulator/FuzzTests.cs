@@ -5,7 +5,10 @@ namespace BfsTests.Simulator;
 
 /// <summary>
 /// A short run of the fuzzer (pitfall 25): hostile bytes harm nobody. docs/internals/testing.md says how to run more.
+/// The fuzzer has time limits, so it runs after the other tests, when those on drives no longer take the processors.
 /// </summary>
+[CollectionDefinition(nameof(FuzzTests), DisableParallelization = true)]
+[Collection(nameof(FuzzTests))]
 public sealed class FuzzTests(ITestOutputHelper output)
 {
     [Fact]
