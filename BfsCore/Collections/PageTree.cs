@@ -17,17 +17,11 @@ internal sealed class PageTree(RegionPages pages)
     private readonly byte[] _value = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _chained = new byte[Limits.MaxOperationBytes];
 
-    /// <summary>
-    /// A page on the path from the root, with the index of the child taken, or in a leaf of the record.
-    /// </summary>
-    private struct Step
+    /// <summary>A record of a leaf, or in an inner page the child that a path takes.</summary>
+    public readonly record struct Place(uint Page, int Index)
     {
-        public uint Page;
-        public int Index;
+        public bool Exists => Page != 0;
     }
-
-    /// <summary>A record of a leaf; page 0: none.</summary>
-    public readonly record struct Place(uint Page, int Index);
 
     public ReadOnlySpan<byte> KeyAt(Place place) => TreePage.Key(pages.Read(place.Page), place.Index);
 
@@ -40,12 +34,18 @@ internal sealed class PageTree(RegionPages pages)
             : ReadChain(BinaryPrimitives.ReadUInt32LittleEndian(content), length);
     }
 
-    public bool TryFind(uint root, ReadOnlySpan<byte> key, out Place place)
+    public Place Find(uint root, ReadOnlySpan<byte> key)
     {
-        Span<Step> path = stackalloc Step[MaxDepth];
+        Span<Place> path = stackalloc Place[MaxDepth];
         int depth = Descend(root, key, path, out bool found, out _);
-        place = found ? new Place(path[depth - 1].Page, path[depth - 1].Index) : default;
-        return found;
+        return found ? path[depth - 1] : default;
+    }
+
+    public bool TryGet(uint root, scoped ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value)
+    {
+        Place place = Find(root, key);
+        value = place.Exists ? ValueAt(place) : default;
+        return place.Exists;
     }
 
     /// <summary>The first record whose key is not less than this one; with <paramref name="after"/>, greater.</summary>
@@ -92,16 +92,17 @@ internal sealed class PageTree(RegionPages pages)
         value.CopyTo(_value);
         key = _key.AsSpan(0, key.Length);
         value = _value.AsSpan(0, value.Length);
-        Span<Step> path = stackalloc Step[MaxDepth];
+        Span<Place> path = stackalloc Place[MaxDepth];
         int depth = Descend(root, key, path, out bool found, out bool last);
-        Step leaf = depth == 0 ? default : path[depth - 1];
+        Place leaf = depth == 0 ? default : path[depth - 1];
         if (!HasSpace(leaf, depth, found, key, value))
         {
             return false;
         }
         if (depth == 0)
         {
-            leaf = path[depth++] = new Step { Page = root = pages.Allocate() };
+            root = pages.Allocate();
+            leaf = path[depth++] = new Place(root, 0);
         }
         if (found)
         {
@@ -121,7 +122,7 @@ internal sealed class PageTree(RegionPages pages)
     /// <returns>False: there is no such key.</returns>
     public bool Remove(ref uint root, ReadOnlySpan<byte> key)
     {
-        Span<Step> path = stackalloc Step[MaxDepth];
+        Span<Place> path = stackalloc Place[MaxDepth];
         int level = Descend(root, key, path, out bool found, out _) - 1;
         if (!found)
         {
@@ -150,7 +151,7 @@ internal sealed class PageTree(RegionPages pages)
 
     /// <param name="last">The path leads to the last leaf.</param>
     /// <returns>The length of the path.</returns>
-    private int Descend(uint root, ReadOnlySpan<byte> key, Span<Step> path, out bool found, out bool last)
+    private int Descend(uint root, ReadOnlySpan<byte> key, Span<Place> path, out bool found, out bool last)
     {
         (found, last) = (false, true);
         int depth = 0;
@@ -160,7 +161,7 @@ internal sealed class PageTree(RegionPages pages)
             int index = TreePage.Find(content, key, out found);
             bool isInner = TreePage.IsInner(content);
             index -= isInner && !found ? 1 : 0;
-            path[depth++] = new Step { Page = page, Index = index };
+            path[depth++] = new Place(page, index);
             last &= !isInner || index == TreePage.Count(content) - 1;
             page = isInner ? TreePage.Child(content, index) : 0;
         }
@@ -176,7 +177,7 @@ internal sealed class PageTree(RegionPages pages)
         return page;
     }
 
-    private bool HasSpace(Step leaf, int depth, bool found, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    private bool HasSpace(Place leaf, int depth, bool found, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
         int content = TreePage.ContentBytes(value.Length), needed = ChainPages(value.Length), space = 0;
         if (depth > 0)
@@ -195,7 +196,7 @@ internal sealed class PageTree(RegionPages pages)
     }
 
     /// <summary>Inserts a record into the last page of the path, splitting full pages.</summary>
-    private void Insert(ref uint root, ReadOnlySpan<Step> path, int index, ReadOnlySpan<byte> key, int valueBytes,
+    private void Insert(ref uint root, ReadOnlySpan<Place> path, int index, ReadOnlySpan<byte> key, int valueBytes,
         ReadOnlySpan<byte> content, bool last)
     {
         Span<byte> page = pages.Modify(path[^1].Page);
@@ -243,7 +244,7 @@ internal sealed class PageTree(RegionPages pages)
         TreePage.Insert(pages.Modify(root), 0, separator, child.Length, child);
     }
 
-    private void RemoveRecord(Step leaf)
+    private void RemoveRecord(Place leaf)
     {
         Span<byte> page = pages.Modify(leaf.Page);
         int length = TreePage.ValueBytes(page, leaf.Index);

@@ -19,14 +19,10 @@ public sealed class StateDictionary
 
     public long Count => _pages.Find(_name).Count;
 
-    public bool ContainsKey(ReadOnlySpan<byte> key) => _tree.TryFind(_pages.Find(_name).Root, key, out _);
+    public bool ContainsKey(ReadOnlySpan<byte> key) => _tree.Find(_pages.Find(_name).Root, key).Exists;
 
-    public bool TryGet(scoped ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value)
-    {
-        bool found = _tree.TryFind(_pages.Find(_name).Root, key, out PageTree.Place place);
-        value = found ? _tree.ValueAt(place) : default;
-        return found;
-    }
+    public bool TryGet(scoped ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value) =>
+        _tree.TryGet(_pages.Find(_name).Root, key, out value);
 
     /// <summary>Inserts or replaces a value.</summary>
     /// <returns>
@@ -76,9 +72,8 @@ public sealed class StateDictionary
         out ReadOnlySpan<byte> value)
     {
         PageTree.Place place = _tree.Seek(_pages.Find(_name).Root, key, after);
-        bool found = place.Page != 0;
-        foundKey = found ? _tree.KeyAt(place) : default;
-        value = found ? _tree.ValueAt(place) : default;
-        return found;
+        foundKey = place.Exists ? _tree.KeyAt(place) : default;
+        value = place.Exists ? _tree.ValueAt(place) : default;
+        return place.Exists;
     }
 }

@@ -49,17 +49,8 @@ public sealed class StateLog
     }
 
     /// <returns>False: there is no entry of that number, or it was dropped.</returns>
-    public bool TryGet(long number, out ReadOnlySpan<byte> entry)
-    {
-        entry = default;
-        Span<byte> key = Key(number, stackalloc byte[sizeof(long)]);
-        if (!_tree.TryFind(_pages.Find(_name).Root, key, out PageTree.Place place))
-        {
-            return false;
-        }
-        entry = _tree.ValueAt(place);
-        return true;
-    }
+    public bool TryGet(long number, out ReadOnlySpan<byte> entry) =>
+        _tree.TryGet(_pages.Find(_name).Root, Key(number, stackalloc byte[sizeof(long)]), out entry);
 
     /// <summary>Drops the first entry.</summary>
     /// <returns>False: there is none.</returns>

@@ -5,6 +5,7 @@ using Org.BouncyCastle.Crypto.Digests;
 using Org.BouncyCastle.Crypto.Parameters;
 using Org.BouncyCastle.Crypto.Signers;
 using Org.BouncyCastle.Math;
+using Org.BouncyCastle.Utilities;
 using Point = Org.BouncyCastle.Math.EC.ECPoint;
 
 namespace BfsCore.Crypto;
@@ -75,13 +76,7 @@ internal sealed class ManagedKey
     public byte[] AgreeWith(ManagedKey other) =>
         Bytes(other._point.Multiply(Secret.D).Normalize().AffineXCoord.ToBigInteger());
 
-    public static byte[] Bytes(BigInteger number)
-    {
-        byte[] shortest = number.ToByteArrayUnsigned();
-        byte[] all = new byte[FieldBytes];
-        shortest.CopyTo(all, FieldBytes - shortest.Length);
-        return all;
-    }
+    public static byte[] Bytes(BigInteger number) => BigIntegers.AsUnsignedByteArray(FieldBytes, number);
 }
 
 /// <summary>Signatures with a <see cref="ManagedKey"/>; the nonce follows from key and message (RFC 6979).</summary>

@@ -19,31 +19,19 @@ internal static class P256
         s_systemHasIt ? ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256) : new ManagedEcdh();
 
     /// <exception cref="CryptographicException">The point is not on the curve.</exception>
-    public static ECDiffieHellman Agreement(in ECParameters key)
-    {
-        ECDiffieHellman agreement = s_systemHasIt ? ECDiffieHellman.Create() : new ManagedEcdh();
-        try
-        {
-            agreement.ImportParameters(key);
-            return agreement;
-        }
-        catch
-        {
-            agreement.Dispose();
-            throw;
-        }
-    }
+    public static ECDiffieHellman Agreement(in ECParameters key) =>
+        With(s_systemHasIt ? ECDiffieHellman.Create() : new ManagedEcdh(), key);
 
-    private static ECDsa With(ECDsa signer, in ECParameters key)
+    private static T With<T>(T algorithm, in ECParameters key) where T : ECAlgorithm
     {
         try
         {
-            signer.ImportParameters(key);
-            return signer;
+            algorithm.ImportParameters(key);
+            return algorithm;
         }
         catch
         {
-            signer.Dispose();
+            algorithm.Dispose();
             throw;
         }
     }

@@ -17,25 +17,13 @@ public ref struct WireWriter(Span<byte> buffer)
 
     public void U8(byte value) => _buffer[Length++] = value;
 
-    public void U16(ushort value)
-    {
-        BinaryPrimitives.WriteUInt16LittleEndian(_buffer[Length..], value);
-        Length += 2;
-    }
+    public void U16(ushort value) => BinaryPrimitives.WriteUInt16LittleEndian(Reserve(sizeof(ushort)), value);
 
-    public void U32(uint value)
-    {
-        BinaryPrimitives.WriteUInt32LittleEndian(_buffer[Length..], value);
-        Length += 4;
-    }
+    public void U32(uint value) => BinaryPrimitives.WriteUInt32LittleEndian(Reserve(sizeof(uint)), value);
 
     public void I32(int value) => U32((uint)value);
 
-    public void U64(ulong value)
-    {
-        BinaryPrimitives.WriteUInt64LittleEndian(_buffer[Length..], value);
-        Length += 8;
-    }
+    public void U64(ulong value) => BinaryPrimitives.WriteUInt64LittleEndian(Reserve(sizeof(ulong)), value);
 
     public void I64(long value) => U64((ulong)value);
 
@@ -58,11 +46,8 @@ public ref struct WireWriter(Span<byte> buffer)
         Bytes(name);
     }
 
-    public void Attributes(in FileAttributes attributes)
-    {
-        MemoryMarshal.Write(_buffer[Length..], in attributes);
-        Length += FileAttributes.WireBytes;
-    }
+    public void Attributes(in FileAttributes attributes) =>
+        MemoryMarshal.Write(Reserve(FileAttributes.WireBytes), in attributes);
 
     /// <summary>The same writer back at an earlier length.</summary>
     public readonly WireWriter Truncated(int length) => new(_buffer) { Length = length };
@@ -90,7 +75,7 @@ public ref struct WireReader(ReadOnlySpan<byte> buffer)
 
     public readonly int Remaining => _rest.Length;
 
-    private ReadOnlySpan<byte> Take(int count)
+    public ReadOnlySpan<byte> Bytes(int count)
     {
         if (count > _rest.Length)
         {
@@ -105,19 +90,19 @@ public ref struct WireReader(ReadOnlySpan<byte> buffer)
 
     public byte U8()
     {
-        ReadOnlySpan<byte> b = Take(1);
+        ReadOnlySpan<byte> b = Bytes(1);
         return b.Length == 0 ? (byte)0 : b[0];
     }
 
     public ushort U16()
     {
-        ReadOnlySpan<byte> b = Take(2);
+        ReadOnlySpan<byte> b = Bytes(2);
         return b.Length == 0 ? (ushort)0 : BinaryPrimitives.ReadUInt16LittleEndian(b);
     }
 
     public uint U32()
     {
-        ReadOnlySpan<byte> b = Take(4);
+        ReadOnlySpan<byte> b = Bytes(4);
         return b.Length == 0 ? 0 : BinaryPrimitives.ReadUInt32LittleEndian(b);
     }
 
@@ -125,7 +110,7 @@ public ref struct WireReader(ReadOnlySpan<byte> buffer)
 
     public ulong U64()
     {
-        ReadOnlySpan<byte> b = Take(8);
+        ReadOnlySpan<byte> b = Bytes(8);
         return b.Length == 0 ? 0 : BinaryPrimitives.ReadUInt64LittleEndian(b);
     }
 
@@ -133,16 +118,14 @@ public ref struct WireReader(ReadOnlySpan<byte> buffer)
 
     public FileHandle Handle() => new(U32(), U32());
 
-    public ReadOnlySpan<byte> Bytes(int count) => Take(count);
-
     /// <summary>A length (u16) and the bytes.</summary>
-    public ReadOnlySpan<byte> Name() => Take(U16());
+    public ReadOnlySpan<byte> Name() => Bytes(U16());
 
-    public ReadOnlySpan<byte> ToEnd() => Take(_rest.Length);
+    public ReadOnlySpan<byte> ToEnd() => Bytes(_rest.Length);
 
     public FileAttributes Attributes()
     {
-        ReadOnlySpan<byte> b = Take(FileAttributes.WireBytes);
+        ReadOnlySpan<byte> b = Bytes(FileAttributes.WireBytes);
         return b.Length == 0 ? default : MemoryMarshal.Read<FileAttributes>(b);
     }
 }

@@ -99,12 +99,8 @@ public readonly ref struct PrePrepare
     }
 
     /// <summary>Appends an inlined request; returns the payload's new length.</summary>
-    public static int AppendInline(Span<byte> payload, int at, ReadOnlySpan<byte> request)
-    {
-        U32(payload, at, (uint)request.Length);
-        request.CopyTo(payload[(at + 4)..]);
-        return at + 4 + request.Length;
-    }
+    public static int AppendInline(Span<byte> payload, int at, ReadOnlySpan<byte> request) =>
+        BatchMessage.Append(payload, at, request);
 
     /// <summary>Appends a request that travels separately; returns the payload's new length.</summary>
     public static int AppendSeparate(Span<byte> payload, int at, ClientId client, int slot, in Digest digest)

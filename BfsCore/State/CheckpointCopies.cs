@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace BfsCore.State;
 
 /// <summary>
@@ -7,18 +9,18 @@ namespace BfsCore.State;
 /// </summary>
 internal sealed unsafe class CheckpointCopies(int levels)
 {
-    // Parallel arrays of page index and copy: null for a page of zeros, Image if the image on disk has the content. In
+    // Parallel lists of page index and copy: null for a page of zeros, Image if the image on disk has the content. In
     // order of modification during the epoch, sorted by page at the next checkpoint.
     private const nint Image = 1;
 
-    private long[] _pages = new long[64];
-    private nint[] _copies = new nint[64];
+    private readonly List<long> _pages = new(64);
+    private readonly List<nint> _copies = new(64);
     private DigestLog[] _digests = [.. Enumerable.Range(0, levels).Select(_ => new DigestLog())];
 
     public SeqNum Number { get; set; }
 
     /// <summary>How many pages were modified since this checkpoint and before the next.</summary>
-    public int Count { get; private set; }
+    public int Count => _pages.Count;
 
     public long PageIndex(int slot) => _pages[slot];
 
@@ -48,36 +50,32 @@ internal sealed unsafe class CheckpointCopies(int levels)
     /// <summary>Records a page; returns its slot.</summary>
     public int Add(long page, byte* copy)
     {
-        if (Count == _pages.Length)
-        {
-            Array.Resize(ref _pages, Count * 2);
-            Array.Resize(ref _copies, Count * 2);
-        }
-        _pages[Count] = page;
-        _copies[Count] = (nint)copy;
-        return Count++;
+        _pages.Add(page);
+        _copies.Add((nint)copy);
+        return Count - 1;
     }
 
     /// <summary>Records a page whose content the image on disk has; returns its slot.</summary>
     public int AddInImage(long page) => Add(page, (byte*)Image);
 
     /// <summary>Sorts by page, for <see cref="Find"/> and for updating each ancestor once.</summary>
-    public void Sort() => _pages.AsSpan(0, Count).Sort(_copies.AsSpan(0, Count));
+    public void Sort() => CollectionsMarshal.AsSpan(_pages).Sort(CollectionsMarshal.AsSpan(_copies));
 
     /// <summary>The slot of a page after <see cref="Sort"/>; negative when the page was not modified.</summary>
-    public int Find(long page) => _pages.AsSpan(0, Count).BinarySearch(page);
+    public int Find(long page) => _pages.BinarySearch(page);
 
     /// <summary>Empties the record, and returns its buffers to the pool.</summary>
     public void Release(PageBuffers buffers)
     {
-        for (int slot = 0; slot < Count; slot++)
+        foreach (nint copy in _copies)
         {
-            if (_copies[slot] is not 0 and not Image)
+            if (copy is not 0 and not Image)
             {
-                buffers.Return((byte*)_copies[slot]);
+                buffers.Return((byte*)copy);
             }
         }
-        Count = 0;
+        _pages.Clear();
+        _copies.Clear();
         foreach (DigestLog log in _digests)
         {
             log.Clear();
@@ -88,10 +86,10 @@ internal sealed unsafe class CheckpointCopies(int levels)
 /// <summary>Digests of one level that were replaced, ascending by index.</summary>
 internal sealed class DigestLog
 {
-    private long[] _indexes = new long[16];
-    private Digest[] _values = new Digest[16];
+    private readonly List<long> _indexes = new(16);
+    private readonly List<Digest> _values = new(16);
 
-    public int Count { get; private set; }
+    public int Count => _indexes.Count;
 
     public long Index(int slot) => _indexes[slot];
 
@@ -100,21 +98,20 @@ internal sealed class DigestLog
     public void Add(long index, Digest value)
     {
         BfsAssert.That(Count == 0 || _indexes[Count - 1] < index);
-        if (Count == _indexes.Length)
-        {
-            Array.Resize(ref _indexes, Count * 2);
-            Array.Resize(ref _values, Count * 2);
-        }
-        _indexes[Count] = index;
-        _values[Count++] = value;
+        _indexes.Add(index);
+        _values.Add(value);
     }
 
     public bool TryFind(long index, out Digest value)
     {
-        int slot = _indexes.AsSpan(0, Count).BinarySearch(index);
+        int slot = _indexes.BinarySearch(index);
         value = slot >= 0 ? _values[slot] : default;
         return slot >= 0;
     }
 
-    public void Clear() => Count = 0;
+    public void Clear()
+    {
+        _indexes.Clear();
+        _values.Clear();
+    }
 }

@@ -8,8 +8,7 @@ internal sealed unsafe class PageBuffers : IDisposable
     /// <summary>The pool retains at most 16 MB.</summary>
     public const int MaxFree = 4096;
 
-    private readonly nint[] _free = new nint[MaxFree];
-    private int _freeCount;
+    private readonly Stack<nint> _free = new(MaxFree);
 
     /// <summary>Buffers that have been taken and not returned.</summary>
     public long InUse { get; private set; }
@@ -17,15 +16,15 @@ internal sealed unsafe class PageBuffers : IDisposable
     public byte* Take()
     {
         InUse++;
-        return _freeCount > 0 ? (byte*)_free[--_freeCount] : (byte*)NativeMemory.Alloc(PagedState.PageBytes);
+        return _free.Count > 0 ? (byte*)_free.Pop() : (byte*)NativeMemory.Alloc(PagedState.PageBytes);
     }
 
     public void Return(byte* buffer)
     {
         InUse--;
-        if (_freeCount < MaxFree)
+        if (_free.Count < MaxFree)
         {
-            _free[_freeCount++] = (nint)buffer;
+            _free.Push((nint)buffer);
         }
         else
         {
@@ -35,9 +34,9 @@ internal sealed unsafe class PageBuffers : IDisposable
 
     public void Dispose()
     {
-        while (_freeCount > 0)
+        while (_free.Count > 0)
         {
-            NativeMemory.Free((byte*)_free[--_freeCount]);
+            NativeMemory.Free((byte*)_free.Pop());
         }
     }
 }

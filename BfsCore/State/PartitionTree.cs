@@ -21,7 +21,6 @@ internal sealed unsafe class PartitionTree : IDisposable
 {
     private const int PrefixBytes = sizeof(uint) + sizeof(ulong);
 
-    private TreeLayout _layout;
     private byte* _digests;
     private SparseMemory? _own;
 
@@ -32,18 +31,18 @@ internal sealed unsafe class PartitionTree : IDisposable
     /// <param name="stored">Mapped digests; null for a blank tree.</param>
     public PartitionTree(TreeLayout layout, IDigestMemory? stored)
     {
-        _layout = layout;
+        Layout = layout;
         Attach(stored);
     }
 
-    public TreeLayout Layout => _layout;
+    public TreeLayout Layout { get; private set; }
 
     /// <summary>How many levels there are, root and pages included: at least two.</summary>
-    public int Levels => _layout.Levels;
+    public int Levels => Layout.Levels;
 
-    public int PageLevel => _layout.PageLevel;
+    public int PageLevel => Layout.PageLevel;
 
-    public long NodesAt(int level) => _layout.NodesAt(level);
+    public long NodesAt(int level) => Layout.NodesAt(level);
 
     public Digest this[int level, long index]
     {
@@ -53,7 +52,7 @@ internal sealed unsafe class PartitionTree : IDisposable
     }
 
     /// <summary>The digest of an interior node, from the digests of its children as they are now.</summary>
-    public Digest Compute(int level, long index) => _layout.NodeDigest(level, index, Family(level + 1, index));
+    public Digest Compute(int level, long index) => Layout.NodeDigest(level, index, Family(level + 1, index));
 
     /// <summary>The next page from this one on whose digest is not zero, or -1. Skips blank partitions.</summary>
     public long NextNonZeroPage(long page)
@@ -119,7 +118,7 @@ internal sealed unsafe class PartitionTree : IDisposable
         (Digest root, int added) = (this[0, 0], layout.Levels - Levels);
         List<(int Level, long Parent, byte[] Digests)> changed = FindChanged(unsaved);
         Dispose();
-        _layout = layout;
+        Layout = layout;
         Attach(map?.Invoke());
         foreach ((int level, long parent, byte[] digests) in changed)
         {
@@ -141,11 +140,11 @@ internal sealed unsafe class PartitionTree : IDisposable
     private void Attach(IDigestMemory? stored)
     {
         _stored = stored;
-        _own = stored == null ? new SparseMemory(_layout.SizeBytes) : null;
+        _own = stored == null ? new SparseMemory(Layout.SizeBytes) : null;
         _digests = stored == null ? _own!.Start : stored.Memory;
-        _verified = stored == null ? null : new PageSet(_layout.SizeBytes / TreeLayout.FamilyBytes);
+        _verified = stored == null ? null : new PageSet(Layout.SizeBytes / TreeLayout.FamilyBytes);
         // The root has no parent; it was verified when the files were opened.
-        _verified?.Add(FamilyOf(_layout.OffsetOf(0, 0)));
+        _verified?.Add(FamilyOf(Layout.OffsetOf(0, 0)));
     }
 
     /// <summary>
@@ -161,7 +160,7 @@ internal sealed unsafe class PartitionTree : IDisposable
             (int level, long parent, byte[] digests) = changed[next];
             long first = parent << TreeLayout.FanoutBits;
             int pageBits = (PageLevel - level) * TreeLayout.FanoutBits;
-            _stored?.Read(_layout.OffsetOf(level, first), MemoryMarshal.AsBytes(stored.AsSpan()));
+            _stored?.Read(Layout.OffsetOf(level, first), MemoryMarshal.AsBytes(stored.AsSpan()));
             for (int i = 0; i < stored.Length; i++)
             {
                 bool isAboveUnsaved = unsaved.Next((first + i) << pageBits) >> pageBits == first + i;
@@ -176,7 +175,7 @@ internal sealed unsafe class PartitionTree : IDisposable
 
     private void Restore(int level, long parent, ReadOnlySpan<byte> digests)
     {
-        long offset = _layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
+        long offset = Layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
         digests.CopyTo(new Span<byte>(_digests + offset, TreeLayout.FamilyBytes));
         _verified?.Add(FamilyOf(offset));
     }
@@ -189,7 +188,7 @@ internal sealed unsafe class PartitionTree : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private long Checked(int level, long index)
     {
-        long offset = _layout.OffsetOf(level, index);
+        long offset = Layout.OffsetOf(level, index);
         if (_verified != null && !_verified.Contains(FamilyOf(offset)))
         {
             Verify(level, TreeLayout.ParentOf(index));
@@ -202,9 +201,9 @@ internal sealed unsafe class PartitionTree : IDisposable
     private void Verify(int level, long parent)
     {
         Span<byte> family = stackalloc byte[TreeLayout.FamilyBytes];
-        long offset = _layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
+        long offset = Layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
         _stored!.Read(offset, family);
-        if (_layout.NodeDigest(level - 1, parent, family) != this[level - 1, parent])
+        if (Layout.NodeDigest(level - 1, parent, family) != this[level - 1, parent])
         {
             throw _stored.Reject();
         }

@@ -51,24 +51,20 @@ internal sealed unsafe class TreeHasher(PageMemory memory, PartitionTree tree, W
     }
 
     /// <summary>Hashes these parents of pages and their ancestors. The pages' digests must be up to date.</summary>
-    public void RehashFamilies(PageSet families)
+    public void RehashFamilies(PageSet families) => RehashUpwards(families, tree.PageLevel - 1);
+
+    private void RehashUpwards(PageSet nodes, int level)
     {
-        PageSet changed = families;
-        for (int level = tree.PageLevel - 1; level >= 0; level--)
+        using var parents = new PageSet(tree.NodesAt(Math.Max(level - 1, 0)));
+        for (long index = nodes.Next(0); index >= 0; index = nodes.Next(index + 1))
         {
-            var above = new PageSet(tree.NodesAt(Math.Max(level - 1, 0)));
-            for (long index = changed.Next(0); index >= 0; index = changed.Next(index + 1))
-            {
-                tree[level, index] = tree.Compute(level, index);
-                above.Add(TreeLayout.ParentOf(index));
-            }
-            if (changed != families)
-            {
-                changed.Dispose();
-            }
-            changed = above;
+            tree[level, index] = tree.Compute(level, index);
+            parents.Add(TreeLayout.ParentOf(index));
         }
-        changed.Dispose();
+        if (level > 0)
+        {
+            RehashUpwards(parents, level - 1);
+        }
     }
 
     private void HashModifiedPages(CheckpointCopies newest)

@@ -13,6 +13,8 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
 {
     private const int SecretBytes = 32;
 
+    private static readonly byte[] Nonce = new byte[12];
+
     // Importing a key costs a large part of a verification.
     private readonly Dictionary<int, PublicKey> _verifiers = [];
 
@@ -35,7 +37,8 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
                 byte[] secret = ephemeral.DeriveRawSecretAgreement(receiver.PublicKey);
                 Span<byte> wrapped = buffer.Slice(NewKey.HeaderBytes + (j * NewKey.WrappedKeyBytes),
                     NewKey.WrappedKeyBytes);
-                Wrap(secret, principal, j, counter, keys.Slice(j * MacKey.KeyBytes, MacKey.KeyBytes), wrapped);
+                using AesGcm aes = WrappingCipher(secret, principal, j, counter);
+                aes.Encrypt(Nonce, keys.Slice(j * MacKey.KeyBytes, MacKey.KeyBytes), wrapped[..16], wrapped[16..]);
             }
         }
         int signedBytes = size - NewKey.SignatureBytes;
@@ -51,13 +54,11 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
         {
             return false;
         }
-        Span<byte> wrappingKey = stackalloc byte[16];
-        DeriveWrappingKey(secret, message.Principal, self.Value, message.Counter, wrappingKey);
         ReadOnlySpan<byte> wrapped = message.WrappedKey(self);
         try
         {
-            using var aes = new AesGcm(wrappingKey, 16);
-            aes.Decrypt(stackalloc byte[12], wrapped[..16], wrapped[16..], key);
+            using AesGcm aes = WrappingCipher(secret, message.Principal, self.Value, message.Counter);
+            aes.Decrypt(Nonce, wrapped[..16], wrapped[16..], key);
             return true;
         }
         catch (CryptographicException)
@@ -115,23 +116,15 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
         return config.FindClient(new ClientId(principal)) is { } client ? client.PublicKey.Span : default;
     }
 
-    private static void Wrap(ReadOnlySpan<byte> secret, int sender, int receiver, ulong counter, ReadOnlySpan<byte> key,
-        Span<byte> wrapped)
-    {
-        Span<byte> wrappingKey = stackalloc byte[16];
-        DeriveWrappingKey(secret, sender, receiver, counter, wrappingKey);
-        using var aes = new AesGcm(wrappingKey, 16);
-        aes.Encrypt(stackalloc byte[12], key, wrapped[..16], wrapped[16..]);
-    }
-
-    private static void DeriveWrappingKey(ReadOnlySpan<byte> secret, int sender, int receiver, ulong counter,
-        Span<byte> key)
+    private static AesGcm WrappingCipher(ReadOnlySpan<byte> secret, int sender, int receiver, ulong counter)
     {
         Span<byte> info = stackalloc byte[32];
         "bfs new-key"u8.CopyTo(info);
         BinaryPrimitives.WriteInt32LittleEndian(info[16..], sender);
         BinaryPrimitives.WriteInt32LittleEndian(info[20..], receiver);
         BinaryPrimitives.WriteUInt64LittleEndian(info[24..], counter);
+        Span<byte> key = stackalloc byte[16];
         HKDF.DeriveKey(HashAlgorithmName.SHA256, secret, key, default, info);
+        return new AesGcm(key, 16);
     }
 }

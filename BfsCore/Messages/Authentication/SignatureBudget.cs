@@ -23,12 +23,12 @@ public sealed class SignatureBudget(int replicas, int clients)
     /// <summary>Checks of keys that come in one replica's name.</summary>
     public const int KeysPerReplica = 8;
 
-    private readonly int[] _replicas = new int[replicas];
-    private readonly int[] _replicaKeys = new int[replicas];
+    private readonly Checks _replicas = new(replicas, PerReplica, replicas * PerReplica);
+    private readonly Checks _replicaKeys = new(replicas, KeysPerReplica, replicas * KeysPerReplica);
 
     // Separate, so that a flood of requests keeps no client from joining.
-    private readonly ClientChecks _requests = new(clients);
-    private readonly ClientChecks _clientKeys = new(clients);
+    private readonly Checks _requests = new(clients, PerClient, AllClients);
+    private readonly Checks _clientKeys = new(clients, PerClient, AllClients);
     private long _periodStartMicros;
 
     /// <summary>A check of a request.</summary>
@@ -36,8 +36,7 @@ public sealed class SignatureBudget(int replicas, int clients)
     public bool TrySpend(int principal, long nowMicros)
     {
         Advance(nowMicros);
-        return principal < replicas
-            ? TrySpend(_replicas, principal, PerReplica) : _requests.TrySpend(principal - replicas);
+        return principal < replicas ? _replicas.TrySpend(principal) : _requests.TrySpend(principal - replicas);
     }
 
     /// <summary>A check of a NEW-KEY.</summary>
@@ -45,18 +44,7 @@ public sealed class SignatureBudget(int replicas, int clients)
     public bool TrySpendKey(int principal, long nowMicros)
     {
         Advance(nowMicros);
-        return principal < replicas
-            ? TrySpend(_replicaKeys, principal, KeysPerReplica) : _clientKeys.TrySpend(principal - replicas);
-    }
-
-    private static bool TrySpend(int[] spent, int index, int most)
-    {
-        if (spent[index] >= most)
-        {
-            return false;
-        }
-        spent[index]++;
-        return true;
+        return principal < replicas ? _replicaKeys.TrySpend(principal) : _clientKeys.TrySpend(principal - replicas);
     }
 
     private void Advance(long nowMicros)
@@ -64,25 +52,26 @@ public sealed class SignatureBudget(int replicas, int clients)
         if (nowMicros - _periodStartMicros >= PeriodMicros)
         {
             _periodStartMicros = nowMicros;
-            Array.Clear(_replicas);
-            Array.Clear(_replicaKeys);
+            _replicas.Clear();
+            _replicaKeys.Clear();
             _requests.Clear();
             _clientKeys.Clear();
         }
     }
 
-    /// <summary>Checks of one kind in clients' names.</summary>
-    private sealed class ClientChecks(int clients)
+    /// <summary>Checks of one kind, with a bound for each principal and one for all together.</summary>
+    private sealed class Checks(int principals, int mostOfEach, int mostOfAll)
     {
-        private readonly int[] _spent = new int[clients];
+        private readonly int[] _spent = new int[principals];
         private int _all;
 
-        public bool TrySpend(int client)
+        public bool TrySpend(int index)
         {
-            if (_all >= AllClients || !SignatureBudget.TrySpend(_spent, client, PerClient))
+            if (_all >= mostOfAll || _spent[index] >= mostOfEach)
             {
                 return false;
             }
+            _spent[index]++;
             _all++;
             return true;
         }
