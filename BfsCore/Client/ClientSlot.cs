@@ -9,7 +9,6 @@ internal sealed class ClientSlot(int n)
     private readonly Digest[] _digests = new Digest[n];
     private readonly View[] _views = new View[n];
     private readonly SeqNum[] _states = new SeqNum[n];
-    private ulong _received;
     private ulong _final;
     private ulong _onOwnDisk;
     private byte[] _request = [];
@@ -17,7 +16,6 @@ internal sealed class ClientSlot(int n)
     private byte[] _result = [];
     private int _resultBytes;
     private Digest _resultDigest;
-    private bool _hasResult;
 
     public int Index { get; init; }
     public bool Busy { get; private set; }
@@ -62,10 +60,10 @@ internal sealed class ClientSlot(int n)
     public bool CommittedOnly { get; private set; }
 
     /// <summary>Which replicas have answered, one bit for each.</summary>
-    public ulong Answered => _received;
+    public ulong Answered { get; private set; }
 
     /// <summary>Which of those that were asked have not.</summary>
-    public ulong Unanswered => Asked & ~_received;
+    public ulong Unanswered => Asked & ~Answered;
     public long SentMicros { get; private set; }
 
     /// <summary>When it was last seen to advance in a queue: see <see cref="TransitTimers"/>.</summary>
@@ -156,19 +154,19 @@ internal sealed class ClientSlot(int n)
 
     public void ResetReplies()
     {
-        _received = _final = 0;
-        _hasResult = false;
+        Answered = _final = 0;
+        HasAnyResult = false;
     }
 
     /// <summary>
     /// Whether a reply's result replaces the stored one: a liar's must not evict the designated replier's.
     /// </summary>
     /// <param name="weakQuorum">So many are not all liars.</param>
-    public bool Prefers(in Reply reply, int weakQuorum) => !_hasResult || reply.Replica.Value == Replier
+    public bool Prefers(in Reply reply, int weakQuorum) => !HasAnyResult || reply.Replica.Value == Replier
         || BitOperations.PopCount(WhoSaid(reply.Digest) | (1UL << reply.Replica.Value)) >= weakQuorum;
 
     /// <summary>Whether the result with this digest is here.</summary>
-    public bool HasResult(in Digest digest) => _hasResult && _resultDigest == digest;
+    public bool HasResult(in Digest digest) => HasAnyResult && _resultDigest == digest;
 
     /// <summary>
     /// Takes a reply; a later one of the same replica replaces its first, as the result of a tentative execution may
@@ -178,7 +176,7 @@ internal sealed class ClientSlot(int n)
     public void Add(in Reply reply, bool withResult)
     {
         ulong bit = 1UL << reply.Replica.Value;
-        _received |= bit;
+        Answered |= bit;
         _digests[reply.Replica.Value] = reply.Digest;
         _views[reply.Replica.Value] = reply.View;
         _states[reply.Replica.Value] = reply.State;
@@ -189,7 +187,7 @@ internal sealed class ClientSlot(int n)
             reply.Result.CopyTo(Grow(ref _result, reply.Result.Length));
             _resultBytes = reply.Result.Length;
             _resultDigest = reply.Digest;
-            _hasResult = true;
+            HasAnyResult = true;
         }
     }
 
@@ -197,13 +195,13 @@ internal sealed class ClientSlot(int n)
     public ReplySummary SummaryOf(int replica) =>
         new(_digests[replica], _views[replica], _states[replica], IsTentative: (_final >> replica & 1) == 0);
 
-    public bool AnyReply => _received != 0;
+    public bool AnyReply => Answered != 0;
 
-    public int ReplyCount => BitOperations.PopCount(_received);
+    public int ReplyCount => BitOperations.PopCount(Answered);
 
-    public bool AnyTentative => (_received & ~_final) != 0;
+    public bool AnyTentative => (Answered & ~_final) != 0;
 
-    public bool HasAnyResult => _hasResult;
+    public bool HasAnyResult { get; private set; }
 
     /// <summary>
     /// The most equal replies that speak of the same execution: those that are not tentative, or those of one view, and
@@ -217,7 +215,7 @@ internal sealed class ClientSlot(int n)
     public ulong WhoAgrees(in Digest digest)
     {
         ulong said = WhoSaid(digest), most = WhoSaidFinally(digest);
-        for (ulong rest = _received & ~_final; rest != 0; rest &= rest - 1)
+        for (ulong rest = Answered & ~_final; rest != 0; rest &= rest - 1)
         {
             ulong alike = said & LikeThatOf(BitOperations.TrailingZeroCount(rest));
             most = Larger(most, alike);
@@ -249,7 +247,7 @@ internal sealed class ClientSlot(int n)
     public long VerifierOf(ulong certificate) => _states[BitOperations.TrailingZeroCount(certificate)].Value;
 
     /// <summary>The replicas that answered with this digest, one bit for each.</summary>
-    public ulong WhoSaid(in Digest digest) => WhoHas(digest, _digests, _received);
+    public ulong WhoSaid(in Digest digest) => WhoHas(digest, _digests, Answered);
 
     /// <summary>The most equal replies that are not tentative; those to an ordered request have one verifier.</summary>
     public ulong WhoSaidFinally(in Digest digest)
@@ -271,7 +269,7 @@ internal sealed class ClientSlot(int n)
 
     private static ulong Larger(ulong a, ulong b) => BitOperations.PopCount(b) > BitOperations.PopCount(a) ? b : a;
 
-    private ulong InStateOf(int replica) => WhoHas(_states[replica], _states, _received);
+    private ulong InStateOf(int replica) => WhoHas(_states[replica], _states, Answered);
 
     /// <summary>Whose replies are of the same view and state as that of this replica.</summary>
     public ulong LikeThatOf(int replica) => WhoHas(_views[replica], _views, InStateOf(replica));
@@ -293,7 +291,7 @@ internal sealed class ClientSlot(int n)
     public bool CannotReach(int quorum)
     {
         int outstanding = BitOperations.PopCount(Unanswered);
-        for (ulong rest = _received; rest != 0; rest &= rest - 1)
+        for (ulong rest = Answered; rest != 0; rest &= rest - 1)
         {
             if (CountAgreeing(_digests[BitOperations.TrailingZeroCount(rest)]) + outstanding >= quorum)
             {

@@ -56,7 +56,8 @@ public readonly ref struct ViewChange
     public ViewChangeEntry Prepared(int index) => Entry(CheckpointCount + index);
     public ViewChangeEntry PrePrepared(int index) => Entry(CheckpointCount + PreparedCount + index);
 
-    private ViewChangeEntry Entry(int index)
+    /// <summary>C, P and Q, one after the other.</summary>
+    internal ViewChangeEntry Entry(int index)
     {
         int at = HeaderBytes + (index * EntryBytes);
         long view = I64(Message, at + 40);
@@ -285,6 +286,13 @@ public readonly ref struct NewView
     /// <summary>The digest chosen for the number <c>Checkpoint + 1 + index</c>.</summary>
     public Digest BatchAt(int index) =>
         MessageHeader.Digest(Message, HeaderBytes + ((ViewChangeCount + index) * ViewChange.EntryBytes) + 8);
+
+    /// <summary>Whether the view has this batch at this number.</summary>
+    internal bool Decides(SeqNum seq, in Digest digest)
+    {
+        long index = seq - Checkpoint - 1;
+        return index >= 0 && index < BatchCount && BatchAt((int)index) == digest;
+    }
 
     /// <summary>
     /// The primary's pre-prepare of the number <c>Checkpoint + 1 + index</c>: its signature of it; in BFT-PK.

@@ -147,7 +147,7 @@ internal sealed class ReplicaComponents
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
         IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core, Fetch), new CrashRejoin(core));
-        Queries = new(core, pages, machine, sets, retained, Proposer, rejoinRule);
+        Queries = new(core, machine, sets, retained, Proposer, rejoinRule);
         var request = new OwnRecoveryRequest(id, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
         LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor);

@@ -1,3 +1,4 @@
+using System.Numerics;
 using BfsCore.Messages;
 using BfsCore.State;
 
@@ -170,11 +171,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
     /// <summary>A non-voting replica may repeat what f+1 others say, who may need it for a quorum.</summary>
     private bool MayVouchFor(SeqNum checkpoint, in Digest digest)
     {
-        int others = 0;
-        for (int j = 0; j < core.N; j++)
-        {
-            others += j != core.Id.Value && votes.Announced(new ReplicaId(j), checkpoint, digest) ? 1 : 0;
-        }
+        int others = BitOperations.PopCount(votes.Announcers(checkpoint, digest) & ~(1UL << core.Id.Value));
         return core.Mode.IsVoting || core.Mode.IsForced || others >= core.Quorums.Weak;
     }
 

@@ -22,11 +22,11 @@ internal interface ICheckpointRule
     bool TryTakeNotice(ReadOnlySpan<byte> message, out SeqNum seq);
 
     /// <summary>Retransmits what a replica needs beside votes.</summary>
-    void Resend(ReplicaId to, SeqNum above);
+    void Resend(ReplicaId to, SeqNum above) { }
 
     /// <summary>After each input: sends what is due beside votes.</summary>
     /// <returns>Whether a checkpoint may have become stable without a vote.</returns>
-    bool Poll();
+    bool Poll() => false;
 }
 
 /// <summary>§3.2.3: a quorum of equal votes makes a checkpoint stable, and f+1 show that it is right.</summary>
@@ -48,12 +48,6 @@ internal sealed class VotedCheckpoints(ReplicaCore core, CheckpointVotes votes) 
         seq = default;
         return false;
     }
-
-    public void Resend(ReplicaId to, SeqNum above)
-    {
-    }
-
-    public bool Poll() => false;
 }
 
 /// <summary>

@@ -24,11 +24,10 @@ public sealed class FetchSources(int n)
     }
 
     private readonly Source[] _sources = [.. Enumerable.Range(0, n).Select(_ => new Source())];
-    private ulong _liars;
     private int _next;
 
     /// <summary>Replicas that gave wrong answers and are avoided, one bit each.</summary>
-    public ulong Liars => _liars;
+    public ulong Liars { get; private set; }
 
     /// <summary>How many pages may be in flight from a replica now.</summary>
     public int WindowOf(ReplicaId replica) => _sources[replica.Value].Window;
@@ -39,17 +38,17 @@ public sealed class FetchSources(int n)
     /// <param name="room">How many pages may be requested: at least one.</param>
     public bool TryChoose(ulong holders, ReplicaId? avoid, out ReplicaId source, out int room)
     {
-        if ((holders & ~_liars) == 0)
+        if ((holders & ~Liars) == 0)
         {
             // A suspect is better than no source: its replies are verified by their digests.
-            _liars &= ~holders;
+            Liars &= ~holders;
         }
-        ulong candidates = holders & ~_liars;
+        ulong candidates = holders & ~Liars;
         ulong others = avoid is { } failed ? holders & ~(1UL << failed.Value) : 0;
         if (others != 0)
         {
             // A suspect's reply may have been damaged in transit, while a silent source would be retried forever.
-            candidates = (others & ~_liars) != 0 ? others & ~_liars : others;
+            candidates = (others & ~Liars) != 0 ? others & ~Liars : others;
         }
         for (int i = 0; i < _sources.Length; i++)
         {
@@ -93,7 +92,7 @@ public sealed class FetchSources(int n)
     }
 
     /// <summary>A reply did not match its digest (pitfall 28).</summary>
-    public void Lied(ReplicaId source) => _liars |= 1UL << source.Value;
+    public void Lied(ReplicaId source) => Liars |= 1UL << source.Value;
 
     /// <summary>Starts a transfer with nothing in flight. Windows and suspicions stay.</summary>
     public void Reset()

@@ -142,8 +142,9 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
 
     private void SendFetches()
     {
-        UpdateHolders();
-        while (_transfer!.Next is { } item
+        // A replica that announced the checkpoint holds it, and retains it for a while after announcing later ones.
+        _holders |= votes.Announcers(_transfer!.Checkpoint, _transfer.Root) & ~(1UL << core.Id.Value);
+        while (_transfer.Next is { } item
             && _sources.TryChoose(_holders, item.FailedSource, out ReplicaId source, out int window))
         {
             _transfer.Ask(source, window, core.NowMicros);
@@ -151,20 +152,6 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
             int size = Fetch.Write(core.Outbox.Buffer, _transfer.Checkpoint, item.Level, item.Index, item.AskedMask,
                 core.Id);
             core.Outbox.Send(item.Source, core.Outbox.Buffer.AsSpan(0, size), Fetch.HeaderBytes);
-        }
-    }
-
-    /// <summary>
-    /// A replica that announced the checkpoint holds it, and retains it for a while after announcing later ones.
-    /// </summary>
-    private void UpdateHolders()
-    {
-        for (int i = 0; i < core.N; i++)
-        {
-            if (i != core.Id.Value && votes.Announced(new ReplicaId(i), _transfer!.Checkpoint, _transfer.Root))
-            {
-                _holders |= 1UL << i;
-            }
         }
     }
 

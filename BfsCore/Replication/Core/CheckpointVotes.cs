@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using System.Numerics;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
@@ -71,19 +72,13 @@ public sealed class CheckpointVotes
     }
 
     /// <summary>How many replicas announced this digest for this number.</summary>
-    public int Count(SeqNum seq, in Digest digest) =>
-        RowOf(seq) is { } row && row.Seq == seq ? row.Votes.Count(digest) : 0;
+    public int Count(SeqNum seq, in Digest digest) => VotesFor(seq)?.Count(digest) ?? 0;
 
     /// <summary>The replicas that announced another digest for this number, one bit for each.</summary>
-    internal ulong Dissenters(SeqNum seq, in Digest digest) =>
-        RowOf(seq) is { } row && row.Seq == seq ? row.Votes.Dissenters(digest) : 0;
+    internal ulong Dissenters(SeqNum seq, in Digest digest) => VotesFor(seq)?.Dissenters(digest) ?? 0;
 
     /// <summary>Whether a quorum announced one digest that is not ours.</summary>
-    public bool AnotherHasQuorum(SeqNum seq, in Digest own, int quorum)
-    {
-        Row row = RowOf(seq);
-        return row.Seq == seq && row.Votes.HasOther(own, quorum);
-    }
+    public bool AnotherHasQuorum(SeqNum seq, in Digest own, int quorum) => VotesFor(seq)?.HasOther(own, quorum) == true;
 
     /// <summary>
     /// The highest checkpoint above a number for which at least <paramref name="count"/> replicas announced the same
@@ -94,16 +89,7 @@ public sealed class CheckpointVotes
         (seq, digest) = (above, default);
         foreach ((SeqNum Seq, Digest Digest) candidate in _announced)
         {
-            if (candidate.Seq <= seq)
-            {
-                continue;
-            }
-            int support = 0;
-            for (int i = 0; i < _n; i++)
-            {
-                support += Announced(new ReplicaId(i), candidate.Seq, candidate.Digest) ? 1 : 0;
-            }
-            if (support >= count)
+            if (candidate.Seq > seq && BitOperations.PopCount(Announcers(candidate.Seq, candidate.Digest)) >= count)
             {
                 (seq, digest) = candidate;
             }
@@ -116,6 +102,17 @@ public sealed class CheckpointVotes
     {
         ref (SeqNum Seq, Digest Digest) last = ref _announced[IndexOf(replica.Value, seq)];
         return last.Seq == seq && last.Digest == digest;
+    }
+
+    /// <summary>The replicas that have <see cref="Announced"/> a checkpoint, one bit for each.</summary>
+    internal ulong Announcers(SeqNum seq, in Digest digest)
+    {
+        ulong replicas = 0;
+        for (int i = 0; i < _n; i++)
+        {
+            replicas |= Announced(new ReplicaId(i), seq, digest) ? 1UL << i : 0;
+        }
+        return replicas;
     }
 
     /// <summary>
@@ -161,4 +158,6 @@ public sealed class CheckpointVotes
         (replica * _rows.Length) + (int)(seq.Value / _period % _rows.Length);
 
     private Row RowOf(SeqNum seq) => _rows[seq.Value / _period % _rows.Length];
+
+    private VoteSet? VotesFor(SeqNum seq) => RowOf(seq).Seq == seq ? RowOf(seq).Votes : null;
 }

@@ -9,9 +9,9 @@ internal sealed class DeferredReads(int places, RequestPool pool)
 {
     private readonly StoredRequest?[] _requests = new StoredRequest?[places];
     private readonly SeqNum[] _from = new SeqNum[places];
-    private readonly int[] _order = new int[places];
+    private readonly List<int> _order = new(places);
 
-    public int Count { get; private set; }
+    public int Count => _order.Count;
 
     /// <param name="from">
     /// The last batch that had prepared when the request arrived, which the state must reflect. Waiting for later
@@ -25,7 +25,7 @@ internal sealed class DeferredReads(int places, RequestPool pool)
         }
         else
         {
-            _order[Count++] = place;
+            _order.Add(place);
         }
         (_requests[place], _from[place]) = (request, from);
     }
@@ -39,8 +39,7 @@ internal sealed class DeferredReads(int places, RequestPool pool)
             if (_from[place] <= committed)
             {
                 (request, _requests[place]) = (_requests[place]!, null);
-                _order.AsSpan(i + 1, Count - i - 1).CopyTo(_order.AsSpan(i));
-                Count--;
+                _order.RemoveAt(i);
                 return true;
             }
         }
@@ -51,9 +50,9 @@ internal sealed class DeferredReads(int places, RequestPool pool)
     /// <summary>No batch above this one has committed anywhere.</summary>
     public void ExpectNothingAbove(SeqNum last)
     {
-        for (int i = 0; i < Count; i++)
+        foreach (int place in _order)
         {
-            _from[_order[i]] = SeqNum.Min(_from[_order[i]], last);
+            _from[place] = SeqNum.Min(_from[place], last);
         }
     }
 }

@@ -42,6 +42,7 @@ public struct BatchItem
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LogEntry
 {
+    private BatchItem[] _items = [];
     private byte[] _prePrepare = [];
     private int _prePrepareBytes;
 
@@ -61,7 +62,7 @@ public sealed class LogEntry
     public VoteSet Prepares { get; }
     public VoteSet Commits { get; }
 
-    internal BatchItem[] Items { get; private set; } = [];
+    internal Span<BatchItem> Items => _items.AsSpan(0, ItemCount);
     public int ItemCount { get; private set; }
 
     /// <summary>This replica sent a prepare, or the pre-prepare as primary: the batch pre-prepared here.</summary>
@@ -126,12 +127,9 @@ public sealed class LogEntry
         return _prePrepare;
     }
 
-    internal ReadOnlySpan<byte> InlineRequest(in BatchItem item) =>
-        _prePrepare.AsSpan(item.InlineOffset, item.InlineBytes);
-
     /// <summary>The request of an item that is present.</summary>
     internal ReadOnlySpan<byte> RequestOf(in BatchItem item) =>
-        item.InlineBytes > 0 ? InlineRequest(item) : item.Body!.Message;
+        item.InlineBytes > 0 ? _prePrepare.AsSpan(item.InlineOffset, item.InlineBytes) : item.Body!.Message;
 
     internal bool TryGetRequest(in BatchItem item, MessageFormat format, out Request request) =>
         Request.TryParse(RequestOf(item), format, out request);
@@ -161,12 +159,12 @@ public sealed class LogEntry
 
     internal void ReleaseBodies(RequestPool pool)
     {
-        for (int i = 0; i < ItemCount; i++)
+        foreach (ref BatchItem item in Items)
         {
-            if (Items[i].Body is { } body)
+            if (item.Body is { } body)
             {
                 pool.Release(body);
-                Items[i].Body = null;
+                item.Body = null;
             }
         }
     }
@@ -218,13 +216,11 @@ public sealed class LogEntry
 
     internal ref BatchItem AddItem()
     {
-        if (ItemCount == Items.Length)
+        if (ItemCount == _items.Length)
         {
-            BatchItem[] larger = new BatchItem[Math.Max(8, Items.Length * 2)];
-            Items.CopyTo(larger, 0);
-            Items = larger;
+            Array.Resize(ref _items, Math.Max(8, ItemCount * 2));
         }
-        ref BatchItem item = ref Items[ItemCount++];
+        ref BatchItem item = ref _items[ItemCount++];
         item = default;
         return ref item;
     }
@@ -237,9 +233,9 @@ public sealed class LogEntry
         get
         {
             long bytes = 4 + _prePrepareBytes;
-            for (int i = 0; i < ItemCount; i++)
+            foreach (ref BatchItem item in Items)
             {
-                bytes += Items[i].Body is { } body ? 4 + body.SizeBytes : 0;
+                bytes += item.Body is { } body ? 4 + body.SizeBytes : 0;
             }
             return bytes;
         }
@@ -250,9 +246,9 @@ public sealed class LogEntry
     {
         get
         {
-            for (int i = 0; i < ItemCount; i++)
+            foreach (ref BatchItem item in Items)
             {
-                if (Items[i].Body is { IsBulk: true })
+                if (item.Body is { IsBulk: true })
                 {
                     return true;
                 }
@@ -269,9 +265,9 @@ public sealed class LogEntry
     {
         get
         {
-            for (int i = 0; i < ItemCount; i++)
+            foreach (ref BatchItem item in Items)
             {
-                if (!Items[i].Present)
+                if (!item.Present)
                 {
                     return false;
                 }
@@ -286,9 +282,9 @@ public sealed class LogEntry
         get
         {
             ulong backups = 0;
-            for (int i = 0; i < ItemCount; i++)
+            foreach (ref BatchItem item in Items)
             {
-                backups |= Items[i].DoubtedBy;
+                backups |= item.DoubtedBy;
             }
             return backups;
         }
@@ -299,9 +295,9 @@ public sealed class LogEntry
     {
         get
         {
-            for (int i = 0; i < ItemCount; i++)
+            foreach (ref BatchItem item in Items)
             {
-                if (!Items[i].Authentic)
+                if (!item.Authentic)
                 {
                     return false;
                 }

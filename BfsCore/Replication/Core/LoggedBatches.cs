@@ -39,16 +39,7 @@ internal sealed class LoggedBatches
         _batches = _batches.Keys.Where(_previous.ContainsKey).ToDictionary(key => key, byte[]? (_) => null);
         _previous = [];
     }
-
-    public void DiscardThrough(SeqNum stable)
-    {
-        foreach ((SeqNum Seq, Digest Digest) key in _batches.Keys)
-        {
-            if (key.Seq <= stable)
-            {
-                _batches.Remove(key);
-            }
-        }
-    }
 #pragma warning restore RS0030
+
+    public void DiscardThrough(SeqNum stable) => _batches.RemoveThrough(stable);
 }

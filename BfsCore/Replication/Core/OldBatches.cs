@@ -18,26 +18,26 @@ public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IRea
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class OldBatches(ClusterConfig config)
 {
-    private readonly Dictionary<(long Seq, Digest Digest), OldBatch> _batches = [];
+    private readonly Dictionary<(SeqNum Seq, Digest Digest), OldBatch> _batches = [];
 
-    public bool Has(SeqNum seq, Digest digest) => digest.IsZero || _batches.ContainsKey((seq.Value, digest));
+    public bool Has(SeqNum seq, Digest digest) => digest.IsZero || _batches.ContainsKey((seq, digest));
 
-    public OldBatch? Find(SeqNum seq, in Digest digest) => _batches.GetValueOrDefault((seq.Value, digest));
+    public OldBatch? Find(SeqNum seq, in Digest digest) => _batches.GetValueOrDefault((seq, digest));
 
     /// <summary>Stores a log entry's batch if it is complete.</summary>
     public void Keep(LogEntry entry)
     {
-        if (entry.ItemCount > 0 && entry.Complete && !_batches.ContainsKey((entry.Seq.Value, entry.Digest)))
+        if (entry.ItemCount > 0 && entry.Complete && !_batches.ContainsKey((entry.Seq, entry.Digest)))
         {
             var bodies = new List<byte[]>();
-            for (int i = 0; i < entry.ItemCount; i++)
+            foreach (ref BatchItem item in entry.Items)
             {
-                if (entry.Items[i].Body is { } body)
+                if (item.Body is { } body)
                 {
                     bodies.Add(body.Message.ToArray());
                 }
             }
-            _batches[(entry.Seq.Value, entry.Digest)] =
+            _batches[(entry.Seq, entry.Digest)] =
                 new OldBatch(entry.Seq, entry.Digest, entry.PrePrepareMessage.ToArray(), bodies);
         }
     }
@@ -90,27 +90,12 @@ public sealed class OldBatches(ClusterConfig config)
         {
             return false;
         }
-        _batches[(seq.Value, wanted)] = new OldBatch(seq, wanted, message.ToArray(), bodies);
+        _batches[(seq, wanted)] = new OldBatch(seq, wanted, message.ToArray(), bodies);
         return true;
     }
 
     /// <summary>Discards the batches up to the stable checkpoint.</summary>
-    public void DiscardThrough(SeqNum stable)
-    {
-        if (_batches.Count == 0)
-        {
-            return;
-        }
-#pragma warning disable RS0030 // The order of removal does not matter.
-        foreach ((long Seq, Digest Digest) key in _batches.Keys)
-#pragma warning restore RS0030
-        {
-            if (key.Seq <= stable.Value)
-            {
-                _batches.Remove(key);
-            }
-        }
-    }
+    public void DiscardThrough(SeqNum stable) => _batches.RemoveThrough(stable);
 
     /// <summary>
     /// Discards the batches above the committed number that are in neither P nor Q, so their bounds apply here too.
@@ -118,10 +103,10 @@ public sealed class OldBatches(ClusterConfig config)
     public void KeepOnly(ViewChangeSets sets, SeqNum committed)
     {
 #pragma warning disable RS0030 // The order of removal does not matter.
-        foreach ((long Seq, Digest Digest) key in _batches.Keys)
+        foreach ((SeqNum Seq, Digest Digest) key in _batches.Keys)
 #pragma warning restore RS0030
         {
-            if (key.Seq > committed.Value && !sets.Names(new SeqNum(key.Seq), key.Digest))
+            if (key.Seq > committed && !sets.Names(key.Seq, key.Digest))
             {
                 _batches.Remove(key);
             }

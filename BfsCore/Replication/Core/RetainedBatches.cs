@@ -63,13 +63,11 @@ internal sealed class RetainedBatches
             _checkpoints.Clear();
             return;
         }
-        foreach ((long seq, ViewChangeEntry batch) in _batches)
+        foreach (ViewChangeEntry batch in Batches)
         {
-            long index = seq - start.Value - 1;
-            if (index >= newView.BatchCount || (index >= 0 && newView.BatchAt((int)index) != batch.Digest))
+            if (batch.Seq > start && !newView.Decides(batch.Seq, batch.Digest))
             {
-                _batches.RemoveAbove(seq - 1);
-                _checkpoints.RemoveAbove(seq - 1);
+                DropAbove(batch.Seq - 1);
                 return;
             }
         }

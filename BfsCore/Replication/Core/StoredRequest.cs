@@ -14,7 +14,7 @@ public sealed class StoredRequest
 {
     private RequestAge _age;
 
-    internal StoredRequest(byte[] buffer) => Buffer = buffer;
+    internal StoredRequest(byte[] buffer) => (Buffer, Node) = (buffer, new LinkedListNode<StoredRequest>(this));
 
     internal byte[] Buffer { get; }
 
@@ -25,16 +25,16 @@ public sealed class StoredRequest
 
     internal int References { get; set; }
 
-    public int SizeBytes { get; internal set; }
-    public int ClientIndex { get; internal set; }
-    public int Slot { get; internal set; }
-    public ulong Session { get; internal set; }
-    public ulong Timestamp { get; internal set; }
-    public Digest Digest { get; internal set; }
-    public int OperationBytes { get; internal set; }
+    public int SizeBytes { get; private set; }
+    public int ClientIndex { get; private set; }
+    public int Slot { get; private set; }
+    public ulong Session { get; private set; }
+    public ulong Timestamp { get; private set; }
+    public Digest Digest { get; private set; }
+    public int OperationBytes { get; private set; }
 
     /// <summary>Condition 1 of §3.2.2 held: the MAC for this replica was valid.</summary>
-    public bool Authentic { get; internal set; }
+    public bool Authentic { get; private set; }
 
     /// <summary>The request carries a signature, which is verified only when needed.</summary>
     public bool Signed { get; internal set; }
@@ -68,9 +68,11 @@ public sealed class StoredRequest
 
     /// <summary>When it was last forwarded to the primary.</summary>
     internal long RelayedMicros { get; set; }
-    internal StoredRequest? Next { get; set; }
-    internal StoredRequest? Previous { get; set; }
-    internal bool Queued { get; set; }
+
+    /// <summary>Its place in a <see cref="RequestQueue"/>. It is pooled too, so queueing allocates nothing.</summary>
+    internal LinkedListNode<StoredRequest> Node { get; }
+    internal StoredRequest? Next => Node.Next?.Value;
+    internal bool Queued => Node.List is not null;
 
     internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
 
@@ -81,14 +83,38 @@ public sealed class StoredRequest
 
     public ReadOnlySpan<byte> Operation => Buffer.AsSpan(Request.HeaderBytes, OperationBytes);
 
-    internal void SetBlocks(ReadOnlySpan<Digest> blocks)
+    /// <summary>Reuses the buffer for another request, with one reference.</summary>
+    internal void Reset(in Request request, int clientIndex, bool authentic, bool proven)
     {
-        if (Blocks.Length < blocks.Length)
+        CopyFrom(request, proven);
+        ClientIndex = clientIndex;
+        Slot = request.Slot;
+        Session = request.Session;
+        Timestamp = request.Timestamp;
+        Digest = request.Digest;
+        OperationBytes = request.OperationBytes;
+        Authentic = authentic;
+        IsFromSuspect = false;
+        WantsFullReply = (request.Flags & RequestFlags.Retransmission) != 0;
+        Ordered = false;
+        OrderableMicros = 0;
+        RelayedMicros = long.MinValue / 2;
+        References = 1;
+    }
+
+    /// <summary>Takes all that may differ between two copies of one request.</summary>
+    internal void CopyFrom(in Request request, bool proven)
+    {
+        request.Message.CopyTo(Buffer);
+        SizeBytes = request.Message.Length;
+        if (Blocks.Length < request.Blocks.Length)
         {
             Blocks = new Digest[Buffer.Length / ContentDigest.BlockBytes];
         }
-        blocks.CopyTo(Blocks);
-        BlockCount = blocks.Length;
+        request.Blocks.CopyTo(Blocks);
+        BlockCount = request.Blocks.Length;
+        Signed = request.Signed || proven;
+        Proven = proven;
     }
 }
 
@@ -119,20 +145,7 @@ public sealed class RequestPool(MessageFormat format)
     {
         // Leaves room for a signature: a signed copy may replace this one.
         StoredRequest stored = Take(ClassOf(Request.SizeFor(request.OperationBytes, format) + Request.SignatureBytes));
-        Fill(stored, request, proven);
-        stored.ClientIndex = clientIndex;
-        stored.Slot = request.Slot;
-        stored.Session = request.Session;
-        stored.Timestamp = request.Timestamp;
-        stored.Digest = request.Digest;
-        stored.OperationBytes = request.OperationBytes;
-        stored.Authentic = authentic;
-        stored.IsFromSuspect = false;
-        stored.WantsFullReply = (request.Flags & RequestFlags.Retransmission) != 0;
-        stored.Ordered = false;
-        stored.OrderableMicros = 0;
-        stored.RelayedMicros = long.MinValue / 2;
-        stored.References = 1;
+        stored.Reset(request, clientIndex, authentic, proven);
         return stored;
     }
 
@@ -140,16 +153,7 @@ public sealed class RequestPool(MessageFormat format)
     public static void Replace(StoredRequest stored, in Request request, bool proven)
     {
         BfsAssert.That(stored.Digest == request.Digest && request.Signed && !stored.Proven);
-        Fill(stored, request, proven);
-    }
-
-    private static void Fill(StoredRequest stored, in Request request, bool proven)
-    {
-        request.Message.CopyTo(stored.Buffer);
-        stored.SizeBytes = request.Message.Length;
-        stored.SetBlocks(request.Blocks);
-        stored.Signed = request.Signed || proven;
-        stored.Proven = proven;
+        stored.CopyFrom(request, proven);
     }
 
     public static void AddReference(StoredRequest request) => request.References++;

@@ -11,22 +11,13 @@ public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
 {
     public static ViewChangeFacts From(in ViewChange message)
     {
-        var c = new ViewChangeEntry[message.CheckpointCount];
-        var p = new ViewChangeEntry[message.PreparedCount];
-        var q = new ViewChangeEntry[message.PrePreparedCount];
-        for (int i = 0; i < c.Length; i++)
+        int p = message.CheckpointCount, q = p + message.PreparedCount;
+        var all = new ViewChangeEntry[q + message.PrePreparedCount];
+        for (int i = 0; i < all.Length; i++)
         {
-            c[i] = message.Checkpoint(i);
+            all[i] = message.Entry(i);
         }
-        for (int i = 0; i < p.Length; i++)
-        {
-            p[i] = message.Prepared(i);
-        }
-        for (int i = 0; i < q.Length; i++)
-        {
-            q[i] = message.PrePrepared(i);
-        }
-        return new ViewChangeFacts(message.Replica, message.StableCheckpoint, c, p, q);
+        return new ViewChangeFacts(message.Replica, message.StableCheckpoint, all[..p], all[p..q], all[q..]);
     }
 
     /// <summary>The P entry for a number, if there is one.</summary>

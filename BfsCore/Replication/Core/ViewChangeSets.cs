@@ -155,8 +155,7 @@ public sealed class ViewChangeSets(int f)
     {
         foreach (ViewChangeEntry p in _prepared.Values.ToList())
         {
-            long index = p.Seq - newView.Checkpoint - 1;
-            if (index >= newView.BatchCount || (index >= 0 && newView.BatchAt((int)index) != p.Digest))
+            if (p.Seq > newView.Checkpoint && !newView.Decides(p.Seq, p.Digest))
             {
                 _prepared.Remove(p.Seq.Value);
             }

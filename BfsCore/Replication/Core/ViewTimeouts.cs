@@ -48,8 +48,6 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     private const int CooldownTimeouts = 32;
 
     private readonly FailureDetector _detector = new(id, config.N, config.Quorums);
-    private readonly PrimaryWatch _watch =
-        new(config.N) { RoundTripMicros = roundTrips.ToBackups, MaxFaulty = config.F };
 
     // When the batch in flight must have committed, or the new view have begun. Batches have a timer of their own:
     // after tentative execution their requests have left the queue, but clients may still lack replies.
@@ -71,6 +69,8 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
 
     /// <summary>When <see cref="Tick"/> is next due.</summary>
     public long DeadlineMicros => Math.Min(Math.Max(_deadlineMicros, _extendedUntilMicros), _followMicros);
+
+    public PrimaryWatch Watch { get; } = new(config.N) { RoundTripMicros = roundTrips.ToBackups, MaxFaulty = config.F };
 
     /// <summary>When a full log last got room again.</summary>
     public long LogOpenedMicros { get; private set; }
@@ -101,24 +101,8 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     /// <summary>Adds an executed request's queueing time to the moving average of response times.</summary>
     public void Answered(long waitedMicros) => _responseMicros += (waitedMicros - _responseMicros) / 16;
 
-    public void Executed(int client, int operationBytes) => _watch.Executed(operationBytes, client);
-
-    /// <inheritdoc cref="PrimaryWatch.Paced"/>
-    public void Paced(long bytes) => _watch.Paced(bytes);
-
-    /// <summary>Records a client's complaint, and how long this replica saw its request wait for the primary.</summary>
-    public void Complained(int client, long nowMicros, long waitedMicros) =>
-        _watch.Complained(client, nowMicros, waitedMicros);
-
-    /// <inheritdoc cref="PrimaryWatch.StillWaits"/>
-    public void StillWaits(int client, long nowMicros, long waitedMicros) =>
-        _watch.StillWaits(client, nowMicros, waitedMicros);
-
     /// <summary>A new batch has committed in this view: resets the backoff.</summary>
     public void Committed() => _timeoutDoublings = 0;
-
-    /// <inheritdoc cref="PrimaryWatch.CaughtUp"/>
-    public void CaughtUp() => _watch.CaughtUp();
 
     /// <summary>A checkpoint has become stable while the log was full.</summary>
     public void LogOpened(long nowMicros) => LogOpenedMicros = nowMicros;
@@ -160,7 +144,7 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     {
         _deadlineMicros = _followMicros = long.MaxValue;
         _awaitedBatch = 0;
-        _watch.EnterView(view, nowMicros);
+        Watch.EnterView(view, nowMicros);
     }
 
     /// <summary>
@@ -252,7 +236,7 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     }
 
     private bool PrimaryIsTooSlow(in ViewProgress progress, long nowMicros) => progress.IsActive
-        && _watch.IsTooSlow(nowMicros, waiting: !progress.IsPrimary && progress.StateIsWhole, progress.AnotherHasLeft,
+        && Watch.IsTooSlow(nowMicros, waiting: !progress.IsPrimary && progress.StateIsWhole, progress.AnotherHasLeft,
             _responseMicros);
 
     private void WaitForBatch(in ViewProgress progress, long nowMicros)

@@ -84,11 +84,7 @@ internal sealed class VoteWriter(IVoteLog log, bool mayOmitBlocks = true)
     /// <summary>Logs the messages with which a view was left or entered.</summary>
     public void Messages(VoteRecordKind kind, SeqNum stable, View view, IReadOnlyList<byte[]> messages)
     {
-        int size = VoteRecord.HeaderBytes;
-        foreach (byte[] message in messages)
-        {
-            size += 4 + message.Length;
-        }
+        int size = VoteRecord.HeaderBytes + messages.Sum(message => 4 + message.Length);
         Span<byte> record = log.Reserve(size);
         VoteRecord.Write(record, kind, stable, view, default);
         int at = VoteRecord.HeaderBytes;

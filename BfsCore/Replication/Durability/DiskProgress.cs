@@ -161,19 +161,9 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     /// <summary>The highest number that the given count of replicas report having synced.</summary>
     private SeqNum Nth(int count)
     {
-        SeqNum highest = default;
-        foreach (SeqNum claim in _claims)
-        {
-            int equal = 0;
-            foreach (SeqNum other in _claims)
-            {
-                equal += other >= claim ? 1 : 0;
-            }
-            if (equal >= count && claim > highest)
-            {
-                highest = claim;
-            }
-        }
-        return highest;
+        Span<SeqNum> sorted = stackalloc SeqNum[_claims.Length];
+        _claims.CopyTo(sorted);
+        sorted.Sort();
+        return sorted[^count];
     }
 }

@@ -100,7 +100,7 @@ internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches
         core.Counters.Learned++;
         status.NoteLearned();
         LearnedMicros = core.NowMicros;
-        core.Timeouts.CaughtUp();
+        core.Timeouts.Watch.CaughtUp();
     }
 
     private bool IsClaimed(SeqNum seq, out Digest digest) =>

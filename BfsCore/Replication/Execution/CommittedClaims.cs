@@ -55,11 +55,10 @@ public sealed class CommittedClaims
     /// <summary>How many replicas claimed a batch after entering the given view or a later one.</summary>
     internal int CountSince(SeqNum seq, Digest digest, View view)
     {
-        Row row = _rows[seq.Value % _rows.Length];
         int count = 0;
-        foreach ((Digest Digest, View View)? latest in row.Latest)
+        foreach ((Digest Digest, View View)? latest in LatestFor(seq))
         {
-            count += row.Seq == seq && latest is { } claim && claim.Digest == digest && claim.View >= view ? 1 : 0;
+            count += latest is { } claim && claim.Digest == digest && claim.View >= view ? 1 : 0;
         }
         return count;
     }
@@ -67,10 +66,9 @@ public sealed class CommittedClaims
     /// <summary>The batch that so many replicas claimed after entering the given view or a later one.</summary>
     internal bool TryFindSince(View view, SeqNum seq, int count, out Digest digest)
     {
-        Row row = _rows[seq.Value % _rows.Length];
-        foreach ((Digest Digest, View View)? latest in row.Latest)
+        foreach ((Digest Digest, View View)? latest in LatestFor(seq))
         {
-            if (row.Seq == seq && latest is { } claim && CountSince(seq, claim.Digest, view) >= count)
+            if (latest is { } claim && CountSince(seq, claim.Digest, view) >= count)
             {
                 digest = claim.Digest;
                 return true;
@@ -83,10 +81,9 @@ public sealed class CommittedClaims
     /// <summary>The batch that any replica claimed while this was the last view that it had entered.</summary>
     internal bool TryFindIn(View view, SeqNum seq, out Digest digest)
     {
-        Row row = _rows[seq.Value % _rows.Length];
-        foreach ((Digest Digest, View View)? latest in row.Latest)
+        foreach ((Digest Digest, View View)? latest in LatestFor(seq))
         {
-            if (row.Seq == seq && latest is { } claim && claim.View == view)
+            if (latest is { } claim && claim.View == view)
             {
                 digest = claim.Digest;
                 return true;
@@ -105,4 +102,7 @@ public sealed class CommittedClaims
         digest = default;
         return row.Seq == seq && row.Votes.TryFind(count, out digest);
     }
+
+    private (Digest Digest, View View)?[] LatestFor(SeqNum seq) =>
+        _rows[seq.Value % _rows.Length] is var row && row.Seq == seq ? row.Latest : [];
 }

@@ -65,7 +65,7 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
             request.Age.IdleMicros += Math.Max(0, entry.PrePreparedMicros - Math.Max(idleFrom, since));
             if (!LackedCredit(request))
             {
-                core.Timeouts.StillWaits(request.ClientIndex, core.NowMicros, BlamedMicros(entry, request.Age));
+                core.Timeouts.Watch.StillWaits(request.ClientIndex, core.NowMicros, BlamedMicros(entry, request.Age));
             }
         }
     }
@@ -93,7 +93,7 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
         long waited = proposed - ProposableMicros(entry, request);
         if (waited > 2 * (core.NowMicros - proposed) && !LackedCredit(request))
         {
-            core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
+            core.Timeouts.Watch.Complained(request.ClientIndex, core.NowMicros, waited);
         }
     }
 

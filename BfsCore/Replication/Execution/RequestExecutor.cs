@@ -27,7 +27,7 @@ internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, Le
             pending.RemoveExecuted(machine.Replies);
         }
         core.Counters.RequestsExecuted++;
-        core.Timeouts.Executed(requester, request.OperationBytes);
+        core.Timeouts.Watch.Executed(request.OperationBytes, requester);
         complaints.OnRequestExecuted(entry, requester, request);
 
         int place = core.PlaceOf(requester, request.Slot);

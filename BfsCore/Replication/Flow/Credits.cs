@@ -101,7 +101,7 @@ internal sealed class Credits(ReplicaCore core, StateMachine machine, PacedTraff
         else if ((lacking & ~(1UL << core.View.Primary.Value)) != 0)
         {
             // A primary that is slow itself has no such excuse.
-            core.Timeouts.Paced(bytes);
+            core.Timeouts.Watch.Paced(bytes);
         }
     }
 

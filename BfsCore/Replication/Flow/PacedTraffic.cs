@@ -20,9 +20,8 @@ internal sealed class PacedTraffic(ClusterConfig config)
     public static long BytesOf(LogEntry entry)
     {
         long bytes = 0;
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             int size = item.InlineBytes > 0 ? item.InlineBytes : item.Body?.OperationBytes ?? 0;
             bytes += size >= FlowLimits.PacedBytes ? size : 0;
         }

@@ -123,9 +123,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             {
                 continue;
             }
-            for (int i = 0; i < entry.ItemCount; i++)
+            foreach (ref BatchItem item in entry.Items)
             {
-                ref BatchItem item = ref entry.Items[i];
                 item.Authentic |= item.ClientIndex == client && item.Present
                     && entry.TryGetRequest(item, core.Format, out Request request)
                     && authenticator.HasRightMac(request, client);
@@ -289,9 +288,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     private bool TrySupply(LogEntry entry, in Request request, int requester, bool authentic)
     {
         bool found = false;
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             if (item.Digest != request.Digest || (item.Present && item.Authentic)
                 || (!item.Present && !entry.HasRoomFor(request.Message.Length)))
             {

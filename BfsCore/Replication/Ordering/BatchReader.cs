@@ -83,9 +83,8 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
     private void RestoreBodies(LogEntry entry, OldBatch batch)
     {
         int body = 0;
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             item.Authentic = true;
             if (item.InlineBytes == 0)
             {

@@ -12,7 +12,7 @@ internal interface ICommitRule
     bool ProposalIsFinal { get; }
 
     /// <summary>This replica has proposed or accepted a batch, perhaps before a restart.</summary>
-    void NoteAccepted(LogEntry entry);
+    void NoteAccepted(LogEntry entry) { }
 
     /// <summary>Completes the certificates that an entry's votes allow.</summary>
     void Advance(LogEntry entry);
@@ -25,10 +25,6 @@ internal interface ICommitRule
 internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICommitRule
 {
     public bool ProposalIsFinal => false;
-
-    public void NoteAccepted(LogEntry entry)
-    {
-    }
 
     public void Advance(LogEntry entry)
     {

@@ -68,9 +68,8 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
     public bool IsFull(LogEntry entry)
     {
         int inline = 0, separate = 0;
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             if (item.InlineBytes > 0)
             {
                 inline += item.InlineBytes + sizeof(int);
@@ -130,9 +129,8 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
             {
                 continue;
             }
-            for (int i = 0; i < entry.ItemCount; i++)
+            foreach (ref BatchItem item in entry.Items)
             {
-                ref BatchItem item = ref entry.Items[i];
                 if (item.Digest != request || item.Body is not { } body || core.IsReplica(item.ClientIndex))
                 {
                     continue;

@@ -39,9 +39,9 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
             {
                 continue;
             }
-            for (int i = 0; i < entry.ItemCount; i++)
+            foreach (ref BatchItem item in entry.Items)
             {
-                entry.Items[i].DoubtedBy &= ~(1UL << status.Replica.Value);
+                item.DoubtedBy &= ~(1UL << status.Replica.Value);
             }
             for (int i = 0; i < status.MissingCount; i++)
             {
@@ -71,9 +71,8 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
 
     private void NoteUnauthenticated(LogEntry entry, in Digest request, ReplicaId by)
     {
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             if (item.Digest != request)
             {
                 continue;
@@ -118,11 +117,11 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
     /// <summary>Requests that each fail at another backup stop a batch too, and would stop the next one.</summary>
     private void SuspectAllDoubted(LogEntry entry)
     {
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            if (entry.Items[i].DoubtedBy != 0)
+            if (item.DoubtedBy != 0)
             {
-                Suspect(entry, entry.Items[i]);
+                Suspect(entry, item);
             }
         }
     }
@@ -132,9 +131,8 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
     private List<StoredRequest> SiftRequests(LogEntry entry)
     {
         var staying = new List<StoredRequest>();
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             if (pending.At(item.ClientIndex, item.Slot) is not { } waiting || waiting.Digest != item.Digest)
             {
                 continue;

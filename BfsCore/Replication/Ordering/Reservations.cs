@@ -54,10 +54,10 @@ internal sealed class Reservations(ReplicaCore core, StateMachine machine, Membe
     /// <param name="entry">Has all its requests.</param>
     public bool MayVoteFor(LogEntry entry)
     {
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            if (core.IsReplica(entry.Items[i].ClientIndex)
-                && entry.TryGetRequest(entry.Items[i], core.Format, out Request request)
+            if (core.IsReplica(item.ClientIndex)
+                && entry.TryGetRequest(item, core.Format, out Request request)
                 && !MayVoteFor(request, entry.TimeNanos))
             {
                 return false;
@@ -100,7 +100,5 @@ internal sealed class Reservations(ReplicaCore core, StateMachine machine, Membe
         && reservedBytes == sizeBytes && IsRecent(statedNanos, clockNanos)
         && core.Keys.VerifySignature(statement, members.InForce.Replicas[statement.Client.Value].PublicKey.Span);
 
-    private long ClockAt(long proposedNanos) =>
-        machine.TryRead<long?>(m => m.Replies.Time.Next(proposedNanos, (int)m.Replies.Version, members.InForce).Clock)
-        ?? proposedNanos;
+    private long ClockAt(long proposedNanos) => machine.TryRead<long?>(m => m.ClockAt(proposedNanos)) ?? proposedNanos;
 }

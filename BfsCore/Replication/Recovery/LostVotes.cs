@@ -44,10 +44,7 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
             Restore(vote);
             return;
         }
-        foreach (long seq in _awaited.Keys.TakeWhile(seq => seq <= core.Marks.Low.Value).ToList())
-        {
-            _awaited.Remove(seq);
-        }
+        _awaited.RemoveThrough(core.Marks.Low.Value);
         _awaited[vote.Seq.Value] = vote;
     }
 

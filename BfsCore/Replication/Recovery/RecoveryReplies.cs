@@ -54,13 +54,5 @@ public sealed class RecoveryReplies(int n)
     private bool Counts(int replica, SeqNum seq, View from) =>
         Has(replica) && _seq[replica] == seq && _view[replica] >= from;
 
-    private int Count(SeqNum seq, View from)
-    {
-        int count = 0;
-        for (int i = 0; i < n; i++)
-        {
-            count += Counts(i, seq, from) ? 1 : 0;
-        }
-        return count;
-    }
+    private int Count(SeqNum seq, View from) => Enumerable.Range(0, n).Count(i => Counts(i, seq, from));
 }

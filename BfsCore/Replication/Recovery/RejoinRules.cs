@@ -9,7 +9,7 @@ internal interface IRejoinRule
     /// <summary>The longest time between two rounds of queries.</summary>
     long MaxRoundMicros { get; }
 
-    void BeginRound();
+    void BeginRound() { }
 
     /// <summary>Whether a replica that has its disk resumes voting, although it may have lost votes.</summary>
     bool IsColdRestart(StableEstimate others);
@@ -18,7 +18,7 @@ internal interface IRejoinRule
     bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint);
 
     /// <summary>A non-voting replica is about to log through which number it must not vote.</summary>
-    void OnBoundFound(StableEstimate others);
+    void OnBoundFound(StableEstimate others) { }
 
     /// <summary>Whether a batch that a VIEW-CHANGE names keeps blank replicas from starting the cluster.</summary>
     bool ReportedVotesAreHistory { get; }
@@ -60,18 +60,10 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRej
 
     public bool ReportedVotesAreHistory => true;
 
-    public void BeginRound()
-    {
-    }
-
     public bool IsColdRestart(StableEstimate others) => others.MostMayHaveLostVotes || IsStalled(others);
 
     public bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint) =>
         others.TryFind(out checkpoint) && (core.Mode.IsVoting || others.MostRemember);
-
-    public void OnBoundFound(StableEstimate others)
-    {
-    }
 
     public bool IsFirstStart(StableEstimate others, bool hasHistory) =>
         others.AllAreBlank && !hasHistory && core.View.Current.Value == 0;

@@ -120,13 +120,5 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
 
     private bool Has(int replica) => (_answered & ~_withoutLog & (1UL << replica)) != 0;
 
-    private int Count(Func<int, bool> holds)
-    {
-        int count = 0;
-        for (int k = 0; k < n; k++)
-        {
-            count += Has(k) && holds(k) ? 1 : 0;
-        }
-        return count;
-    }
+    private int Count(Func<int, bool> holds) => Enumerable.Range(0, n).Count(k => Has(k) && holds(k));
 }

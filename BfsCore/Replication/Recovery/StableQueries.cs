@@ -1,5 +1,4 @@
 using BfsCore.Messages;
-using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -7,7 +6,7 @@ namespace BfsCore.Replication;
 /// QUERY-STABLE and REPLY-STABLE (§4.3.2): a recovering or non-voting replica asks how far the others are, to bound
 /// what it may have voted for. Also answers the queries of others.
 /// </summary>
-internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
+internal sealed class StableQueries(ReplicaCore core, StateMachine machine, ViewChangeSets sets,
     RetainedBatches retained, Proposer proposer, IRejoinRule rule)
 {
     public const long MaxIntervalMicros = 1_600_000;
@@ -32,15 +31,8 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
     /// <summary>The last checkpoint of a committed state, and the last number that prepared here.</summary>
     public (SeqNum Checkpoint, SeqNum Prepared) OwnProgress()
     {
-        SeqNum checkpoint = core.Marks.Low, prepared = SeqNum.Max(machine.LastExecuted, core.Marks.Low);
-        for (int i = 0; i < pages.CheckpointCount; i++)
-        {
-            SeqNum seq = pages.CheckpointAt(i);
-            if (seq <= machine.LastCommitted)
-            {
-                checkpoint = SeqNum.Max(checkpoint, seq);
-            }
-        }
+        SeqNum low = core.Marks.Low, prepared = SeqNum.Max(machine.LastExecuted, low);
+        SeqNum checkpoint = SeqNum.Max(machine.LastCheckpointThrough(machine.LastCommitted, low), low);
         for (SeqNum seq = prepared.Next; seq <= core.Marks.High; seq = seq.Next)
         {
             bool isReported = rule.ReportedVotesAreHistory && sets.HasPrepared(seq);

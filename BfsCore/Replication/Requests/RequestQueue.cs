@@ -10,13 +10,13 @@ namespace BfsCore.Replication;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RequestQueue(long firstArrival = 0)
 {
-    private StoredRequest? _last;
+    private readonly LinkedList<StoredRequest> _requests = new();
     private long _arrivals = firstArrival;
     private int _signed;
 
-    public StoredRequest? First { get; private set; }
+    public StoredRequest? First => _requests.First?.Value;
     public StoredRequest? FirstUnordered { get; private set; }
-    public int Count { get; private set; }
+    public int Count => _requests.Count;
 
     /// <summary>How many requests are not yet in a batch.</summary>
     public int UnorderedCount { get; private set; }
@@ -40,40 +40,28 @@ public sealed class RequestQueue(long firstArrival = 0)
         return request;
     }
 
-    public void Append(StoredRequest request) => Link(request, _last);
+    public void Append(StoredRequest request) => Link(request, _requests.Last);
 
     /// <summary>Adds a request directly behind one that is not in a batch.</summary>
     internal void InsertAfter(StoredRequest unordered, StoredRequest request)
     {
         BfsAssert.That(unordered.Queued && !unordered.Ordered);
-        Link(request, unordered);
+        Link(request, unordered.Node);
     }
 
-    private void Link(StoredRequest request, StoredRequest? previous)
+    private void Link(StoredRequest request, LinkedListNode<StoredRequest>? previous)
     {
         BfsAssert.That(!request.Queued && !request.Ordered);
-        request.Queued = true;
         request.Arrival = ++_arrivals;
-        request.Previous = previous;
-        request.Next = previous?.Next;
         if (previous is null)
         {
-            First = request;
+            _requests.AddFirst(request.Node);
         }
         else
         {
-            previous.Next = request;
-        }
-        if (request.Next is null)
-        {
-            _last = request;
-        }
-        else
-        {
-            request.Next.Previous = request;
+            _requests.AddAfter(previous, request.Node);
         }
         FirstUnordered ??= request;
-        Count++;
         UnorderedCount++;
         _signed += request.Signed ? 1 : 0;
     }
@@ -101,7 +89,7 @@ public sealed class RequestQueue(long firstArrival = 0)
     /// <summary>Marks all requests unordered, for a new view. Those already executed are detected later.</summary>
     public void ForgetOrder()
     {
-        for (StoredRequest? request = First; request is not null; request = request.Next)
+        foreach (StoredRequest request in _requests)
         {
             request.Ordered = false;
         }
@@ -117,25 +105,7 @@ public sealed class RequestQueue(long firstArrival = 0)
             FirstUnordered = request.Next;
             SkipOrdered();
         }
-        if (request.Previous is null)
-        {
-            First = request.Next;
-        }
-        else
-        {
-            request.Previous.Next = request.Next;
-        }
-        if (request.Next is null)
-        {
-            _last = request.Previous;
-        }
-        else
-        {
-            request.Next.Previous = request.Previous;
-        }
-        request.Next = request.Previous = null;
-        request.Queued = false;
-        Count--;
+        _requests.Remove(request.Node);
         UnorderedCount -= request.Ordered ? 0 : 1;
         _signed -= request.Signed ? 1 : 0;
     }

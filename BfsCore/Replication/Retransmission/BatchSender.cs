@@ -23,9 +23,9 @@ internal sealed class BatchSender(MessageFormat format, Outbox outbox, BulkRetra
             return;
         }
         int at = BatchMessage.Append(_message, BatchMessage.HeaderBytes, entry.PrePrepareMessage);
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            if (entry.Items[i].Body is { } body)
+            if (item.Body is { } body)
             {
                 at = BatchMessage.Append(_message, at, body.Message);
             }

@@ -296,8 +296,10 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
 
     /// <summary>Whether the service has background work. Earlier protocol versions have none.</summary>
     /// <param name="wallNanos">This replica's clock. It only prompts a request: execution uses the agreed one.</param>
-    public bool HasBackgroundWorkAt(long wallNanos) => HasBackgroundWorkIn((int)Replies.Version,
-        Replies.Time.Next(wallNanos, (int)Replies.Version, Settings).Clock);
+    public bool HasBackgroundWorkAt(long wallNanos) => HasBackgroundWorkIn((int)Replies.Version, ClockAt(wallNanos));
+
+    /// <summary>The agreed wall-clock time of the next batch, if this time is proposed for it.</summary>
+    public long ClockAt(long proposedNanos) => Replies.Time.Next(proposedNanos, (int)Replies.Version, Settings).Clock;
 
     public ServiceUsage? Usage =>
         service.UsageIn(new ExecutionContext { Version = (int)Replies.Version, SpaceLimit = Replies.SpaceLimit });

@@ -68,9 +68,8 @@ internal sealed class StatusSender(ReplicaCore core, StateMachine machine, Stabl
 
     private void AddMissing(ref StatusActive.Builder builder, LogEntry entry)
     {
-        for (int i = 0; i < entry.ItemCount; i++)
+        foreach (ref BatchItem item in entry.Items)
         {
-            ref BatchItem item = ref entry.Items[i];
             if (!item.Present || !item.Authentic)
             {
                 builder.AddMissing(core.Config.RequesterAt(item.ClientIndex), item.Slot, item.Digest,

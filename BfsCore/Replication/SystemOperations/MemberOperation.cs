@@ -265,8 +265,8 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         && (!change.NeedsVersion8 || machine.Replies.Version >= ProtocolFeatures.ExtendedChanges);
 
     /// <summary>By this replica's estimate of the time at which it would execute.</summary>
-    private bool HasExpired(MemberChange change) => change.Kind == ChangeKind.Acceptance && change.HasExpired(
-        machine.Replies.Time.Next(core.Clock.Now.WallNanos, (int)machine.Replies.Version, members.InForce).Clock);
+    private bool HasExpired(MemberChange change) =>
+        change.Kind == ChangeKind.Acceptance && change.HasExpired(machine.ClockAt(core.Clock.Now.WallNanos));
 
     private bool IsAuthorized(MemberChange change) =>
         change.RefusalIn(members.InForce, nowNanos: long.MinValue) is null;

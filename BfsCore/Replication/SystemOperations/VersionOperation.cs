@@ -45,7 +45,7 @@ internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, M
         }
         Span<byte> operation = stackalloc byte[VersionStatement.SizeBytes];
         // The time at which it will execute. Without separate clocks that stays ahead of clocks that were set back.
-        long time = machine.Replies.Time.Next(core.Clock.Now.WallNanos, inForce, members.InForce).Clock;
+        long time = machine.ClockAt(core.Clock.Now.WallNanos);
         VersionStatement.Write(operation, supported, time);
         _statements[core.Id.Value] = requests.Write(operation);
         core.Outbox.Forward(_statements[core.Id.Value].Message);

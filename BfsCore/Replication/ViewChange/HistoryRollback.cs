@@ -15,7 +15,7 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
     public void UndoTentative(in NewView newView)
     {
         if (machine.IsTentative && machine.IsWhole
-            && !Decides(newView, machine.LastExecuted, core.Log.Find(machine.LastExecuted)?.Digest ?? default))
+            && !newView.Decides(machine.LastExecuted, core.Log.Find(machine.LastExecuted)?.Digest ?? default))
         {
             executor.UndoTentative();
         }
@@ -34,7 +34,7 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
         SeqNum first = SeqNum.Max(agreed, machine.LastCommitted - (2 * core.Config.LogSize)).Next;
         for (SeqNum seq = first; seq <= SeqNum.Max(last, machine.LastCommitted); seq = seq.Next)
         {
-            if (!machine.TryFindCommitted(seq, out Digest own) || (seq <= last ? Decides(newView, seq, own)
+            if (!machine.TryFindCommitted(seq, out Digest own) || (seq <= last ? newView.Decides(seq, own)
                 : claims.CountSince(seq, own, core.View.Current) >= core.Quorums.Weak))
             {
                 continue;
@@ -69,12 +69,6 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
             machine.RollBack(hasStart ? start : stable);
         }
         provisional.DiscardAbove(hasStart ? start : stable);
-    }
-
-    private static bool Decides(in NewView newView, SeqNum seq, in Digest digest)
-    {
-        long index = seq - newView.Checkpoint - 1;
-        return index >= 0 && index < newView.BatchCount && newView.BatchAt((int)index) == digest;
     }
 
     /// <summary>The last number through which a new view has this replica's own batches.</summary>
@@ -114,7 +108,7 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
     {
         for (SeqNum seq = newView.Checkpoint.Next; seq <= core.Mode.Provisional; seq = seq.Next)
         {
-            if (!machine.TryFindCommitted(seq, out Digest committed) || !Decides(newView, seq, committed))
+            if (!machine.TryFindCommitted(seq, out Digest committed) || !newView.Decides(seq, committed))
             {
                 return false;
             }

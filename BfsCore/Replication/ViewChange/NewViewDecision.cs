@@ -21,8 +21,8 @@ public static class NewViewDecision
         {
             foreach (ViewChangeEntry c in m.Checkpoints)
             {
-                if (c.Seq > seq && Count(s, o => o.StableCheckpoint <= c.Seq) >= Quorum(f)
-                    && Count(s, o => Vouches(s, f, o, c)) >= Weak(f))
+                if (c.Seq > seq && s.Count(o => o.StableCheckpoint <= c.Seq) >= Quorum(f)
+                    && s.Count(o => Vouches(s, f, o, c)) >= Weak(f))
                 {
                     (seq, digest) = (c.Seq, c.Digest);
                 }
@@ -40,7 +40,7 @@ public static class NewViewDecision
     /// </summary>
     private static bool IsUnopposed(IReadOnlyList<ViewChangeFacts> s, int f, ViewChangeFacts sender,
         ViewChangeEntry checkpoint) => !sender.PrePrepared.Any(q => q.IsCommitted)
-        || Count(s, m => Names(m.Checkpoints, checkpoint) || !Opposes(m, sender, checkpoint.Seq)) >= Quorum(f);
+        || s.Count(m => Names(m.Checkpoints, checkpoint) || !Opposes(m, sender, checkpoint.Seq)) >= Quorum(f);
 
     /// <summary>Whether a message binds another history between a sender's h and a number.</summary>
     private static bool Opposes(ViewChangeFacts m, ViewChangeFacts sender, SeqNum through)
@@ -62,17 +62,8 @@ public static class NewViewDecision
         return false;
     }
 
-    private static bool Names(IReadOnlyList<ViewChangeEntry> checkpoints, ViewChangeEntry wanted)
-    {
-        foreach (ViewChangeEntry c in checkpoints)
-        {
-            if (c.Seq == wanted.Seq && c.Digest == wanted.Digest)
-            {
-                return true;
-            }
-        }
-        return false;
-    }
+    private static bool Names(IReadOnlyList<ViewChangeEntry> checkpoints, ViewChangeEntry wanted) =>
+        checkpoints.Any(c => c.Seq == wanted.Seq && c.Digest == wanted.Digest);
 
     /// <summary>
     /// The highest number in any message's P: above it all batches are null and are omitted (pitfall 16). At most L
@@ -146,7 +137,7 @@ public static class NewViewDecision
         {
             foreach (ViewChangeEntry q in m.PrePreparedAt(seq))
             {
-                if (Count(s, o => o.SaysPrePrepared(q)) > f && (!found || q.Rank > latest
+                if (s.Count(o => o.SaysPrePrepared(q)) > f && (!found || q.Rank > latest
                     || (q.Rank == latest && string.CompareOrdinal(q.Digest.ToString(), digest.ToString()) > 0)))
                 {
                     (found, latest, digest) = (true, q.Rank, q.Digest);
@@ -173,42 +164,23 @@ public static class NewViewDecision
         return vouched == digest && HoldsB(s, f, seq);
     }
 
-    private static bool HoldsAWith(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, Digest digest)
-    {
-        foreach (ViewChangeFacts m in s)
-        {
-            if (m.TryGetPrepared(seq, out ViewChangeEntry p) && p.Digest == digest && HoldsA(s, f, p))
-            {
-                return true;
-            }
-        }
-        return false;
-    }
+    private static bool HoldsAWith(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, Digest digest) =>
+        s.Any(m => m.TryGetPrepared(seq, out ViewChangeEntry p) && p.Digest == digest && HoldsA(s, f, p));
 
     /// <summary>
     /// A1: 2f+1 messages do not contradict the choice: h below the number and nothing prepared there, or in an earlier
     /// view, or the same batch. A2: f+1 messages say that they pre-prepared it in that view or a later one.
     /// </summary>
     private static bool HoldsA(IReadOnlyList<ViewChangeFacts> s, int f, ViewChangeEntry p) =>
-        Count(s, m => m.StableCheckpoint < p.Seq && (!m.TryGetPrepared(p.Seq, out ViewChangeEntry other)
+        s.Count(m => m.StableCheckpoint < p.Seq && (!m.TryGetPrepared(p.Seq, out ViewChangeEntry other)
             || other.Rank < p.Rank || other.Digest == p.Digest)) >= Quorum(f)
-        && Count(s, m => m.SaysPrePrepared(p)) >= Weak(f);
+        && s.Count(m => m.SaysPrePrepared(p)) >= Weak(f);
 
     /// <summary>B: 2f+1 messages whose h is below the number have nothing prepared there.</summary>
     private static bool HoldsB(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq) =>
-        Count(s, m => m.StableCheckpoint < seq && !m.TryGetPrepared(seq, out _)) >= Quorum(f);
+        s.Count(m => m.StableCheckpoint < seq && !m.TryGetPrepared(seq, out _)) >= Quorum(f);
 
     private static int Quorum(int f) => Quorums.Byzantine(f).Quorum;
 
     private static int Weak(int f) => Quorums.Byzantine(f).Weak;
-
-    private static int Count(IReadOnlyList<ViewChangeFacts> s, Func<ViewChangeFacts, bool> holds)
-    {
-        int count = 0;
-        foreach (ViewChangeFacts m in s)
-        {
-            count += holds(m) ? 1 : 0;
-        }
-        return count;
-    }
 }

@@ -26,7 +26,7 @@ public static partial class MutantList
         },
         new("rollback-needed", "a tentative execution stays only if the new view chose it", "§5.1.2",
             Engine("ViewChange/HistoryRollback"),
-            "!Decides(newView, machine.LastExecuted, core.Log.Find(machine.LastExecuted)?.Digest ?? default)",
+            "!newView.Decides(machine.LastExecuted, core.Log.Find(machine.LastExecuted)?.Digest ?? default)",
             "(machine.LastExecuted <= newView.Checkpoint || machine.LastExecuted > newView.Checkpoint + "
                 + "newView.BatchCount)")
         {
@@ -55,7 +55,7 @@ public static partial class MutantList
         },
         new("read-state", "tentative replies to a read make a certificate only if they are of one state", "§5.1.3",
             "BfsCore/Client/ClientSlot.cs",
-            "_views, InStateOf(replica)", "_views, ReadOnly ? _received : InStateOf(replica)")
+            "_views, InStateOf(replica)", "_views, ReadOnly ? Answered : InStateOf(replica)")
         {
             Profile = SimProfiles.ReaderName,
         },

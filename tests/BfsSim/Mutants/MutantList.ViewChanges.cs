@@ -20,7 +20,7 @@ public static partial class MutantList
         new("b", "condition B: 2f+1 replicas have nothing prepared where null is chosen (f+1 suffice)", "§3.2.4",
             Engine("ViewChange/NewViewDecision"), "out _)) >= Quorum(f);", "out _)) >= Weak(f);"),
         new("b-water-mark", "condition B: replicas whose h is not below the number do not count", "§3.2.4, pitfall 16",
-            Engine("ViewChange/NewViewDecision"), "Count(s, m => m.StableCheckpoint < seq && !m", "Count(s, m => !m")
+            Engine("ViewChange/NewViewDecision"), "s.Count(m => m.StableCheckpoint < seq && !m", "s.Count(m => !m")
         {
             Survives = "with f = 1 implied: h of a correct replica is held by another one, so four view-changes "
                 + "choose it, and three all have h up to what they choose; takes f = 2 and two liars of one plan",
