@@ -22,8 +22,8 @@ internal sealed class MemberExchange(ClusterConfig config)
     private readonly ConcurrentDictionary<ReplicaId, bool> _opensEnvelopes = [];
 
     /// <summary>Asks for a replica's last change. The query reveals nothing, so it may also go as plaintext.</summary>
-    public async Task<T?> AskLastAsync<T>(ReplicaInfo replica, TimeSpan timeout, MonitorClient.ReadAnswer<T?> read)
-        where T : class
+    public async Task<T?> AskLastAsync<T>(ReplicaInfo replica, TimeSpan timeout,
+        Func<ReadOnlySpan<byte>, ulong, T?> read) where T : class
     {
         Task<T?> first = ExchangeAsync(replica, _seals, MemberQuery.SizeBytes, timeout, MemberQuery.WriteForSignature,
             read);
@@ -38,25 +38,27 @@ internal sealed class MemberExchange(ClusterConfig config)
     }
 
     /// <summary>Asks a replica for a change, in the form in which it has answered.</summary>
-    public Task<T?> AskAsync<T>(ReplicaInfo replica, WantedChange wanted, TimeSpan timeout,
-        MonitorClient.ReadAnswer<T?> read) => ExchangeAsync(replica, !IsPlain(replica), wanted.QueryBytes, timeout,
-        (message, _) => MemberQuery.WriteFor(message, wanted), read);
+    /// <returns>The change or its stub; empty if the replica does not have it; null if it does not answer.</returns>
+    public Task<byte[]?> AskAsync(ReplicaInfo replica, WantedChange wanted, TimeSpan timeout) =>
+        ExchangeAsync(replica, !IsPlain(replica), wanted.QueryBytes, timeout,
+            (message, _) => MemberQuery.WriteFor(message, wanted),
+            (message, _) => MemberMessage.TryParse(message, out MemberMessage member) ? member.Change.ToArray() : null);
 
     /// <summary>Sends a change to all replicas. One correct replica that can read it is enough.</summary>
-    public Task SendAsync(IReadOnlyList<ReplicaInfo> replicas, MemberChange change)
+    public Task SendAsync(MemberChange change)
     {
         bool enoughOpen = _opensEnvelopes.Count(replica => replica.Value) >= config.WeakQuorum;
-        return Task.WhenAll(replicas.Select(replica => ExchangeAsync(replica, enoughOpen || !IsPlain(replica),
-            MemberMessage.HeaderBytes + change.Bytes.Length + MessageHeader.TagBytes, NoWait,
-            (message, _) => MemberMessage.Write(message, null, 0, default, change.Bytes.Span),
-            (ReadOnlySpan<byte> _, ulong _, out bool answered) => answered = false)));
+        return Task.WhenAll(config.Replicas.Select(replica => ExchangeAsync<object>(replica,
+            enoughOpen || !IsPlain(replica), MemberMessage.HeaderBytes + change.Bytes.Length + MessageHeader.TagBytes,
+            NoWait, (message, _) => MemberMessage.Write(message, null, 0, default, change.Bytes.Span),
+            (_, _) => null)));
     }
 
     private bool IsPlain(ReplicaInfo replica) =>
         !_seals || (_opensEnvelopes.TryGetValue(replica.Id, out bool opens) && !opens);
 
     private async Task<T?> ExchangeAsync<T>(ReplicaInfo replica, bool seals, int messageBytes, TimeSpan timeout,
-        MonitorClient.WriteMessage write, MonitorClient.ReadAnswer<T?> read)
+        Action<Span<byte>, ulong> write, Func<ReadOnlySpan<byte>, ulong, T?> read) where T : class
     {
         using MemberEnvelope? envelope = seals ? new MemberEnvelope(config.EnvelopeSecret) : null;
         return await MonitorClient.ExchangeAsync<T>(replica, seals ? MemberEnvelope.SizeBytes : messageBytes, timeout,
@@ -69,16 +71,15 @@ internal sealed class MemberExchange(ClusterConfig config)
             envelope?.Seal(datagram, message);
         }
 
-        bool Read(ReadOnlySpan<byte> datagram, ulong nonce, out T? answer)
+        T? Read(ReadOnlySpan<byte> datagram, ulong nonce)
         {
-            answer = default;
             ReadOnlySpan<byte> message = datagram;
             if (envelope?.TryOpen(datagram, out message) == false || !MemberMessage.TryParse(message, out _))
             {
-                return false;
+                return null;
             }
             _opensEnvelopes.AddOrUpdate(replica.Id, seals, (_, opens) => opens || seals);
-            return read(message, nonce, out answer);
+            return read(message, nonce);
         }
     }
 }

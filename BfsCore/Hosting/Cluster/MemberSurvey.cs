@@ -74,7 +74,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     }
 
     /// <summary>Sends a change to the members before it, in the form in which they have answered.</summary>
-    public Task SendAsync(MemberChange change) => _exchange.SendAsync(config.Replicas, change);
+    public Task SendAsync(MemberChange change) => _exchange.SendAsync(change);
 
     /// <summary>
     /// Fetches from one replica after the other, each time what is still missing of its chain. So a liar can withhold
@@ -93,8 +93,8 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             }
             for (int fruitless = 0; fruitless < MaxFruitlessRounds && TakeQueries() is { Count: > 0 } queries;)
             {
-                byte[]?[] answers = await Task.WhenAll(queries.Select(wanted => AskChangeAsync(source.Replica, wanted)))
-                    .ConfigureAwait(false);
+                byte[]?[] answers = await Task.WhenAll(queries.Select(wanted =>
+                    _exchange.AskAsync(source.Replica, wanted, timeout))).ConfigureAwait(false);
                 int gained = answers.Count(bytes => _chain.Take(bytes, source.Number, payer: null, nowMicros: 0));
                 if (answers.Contains(null))
                 {
@@ -123,16 +123,16 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     {
         // Anybody can send an unsigned answer, so wait for a signed one.
         Statement? unsigned = null;
-        return await _exchange.AskLastAsync(replica, timeout,
-            (ReadOnlySpan<byte> message, ulong nonce, out Statement? statement) =>
+        return await _exchange.AskLastAsync(replica, timeout, (message, nonce) =>
+        {
+            Statement? statement = ReadStatement(message, (uint)nonce, replica);
+            if (statement is { IsSigned: false })
             {
-                statement = ReadStatement(message, (uint)nonce, replica);
-                if (statement is { IsSigned: false })
-                {
-                    unsigned = statement;
-                }
-                return statement is { IsSigned: true };
-            }).ConfigureAwait(false) ?? unsigned;
+                unsigned = statement;
+                return null;
+            }
+            return statement;
+        }).ConfigureAwait(false) ?? unsigned;
     }
 
     private static Statement? ReadStatement(ReadOnlySpan<byte> message, uint serial, ReplicaInfo replica)
@@ -146,12 +146,4 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             MemberMessage.Statement(replica.Id, member.LastNumber, member.LastDigest), member.Signature))
             ? null : new Statement(replica, member.LastNumber, member.LastDigest, member.Change.ToArray(), isSigned);
     }
-
-    /// <returns>The change or its stub; empty if the replica does not have it; null if it does not answer.</returns>
-    private Task<byte[]?> AskChangeAsync(ReplicaInfo replica, WantedChange wanted) => _exchange.AskAsync(
-        replica, wanted, timeout, (ReadOnlySpan<byte> message, ulong _, out byte[]? change) =>
-        {
-            change = MemberMessage.TryParse(message, out MemberMessage member) ? member.Change.ToArray() : null;
-            return change is not null;
-        });
 }

@@ -31,8 +31,7 @@ internal static class SettingsProtocol
     /// <summary>Asks all replicas at once; null for one that does not answer in time.</summary>
     public static Task<SettingsReport?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
         Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync(replica, SizeBytes, timeout,
-            WriteQuery, (ReadOnlySpan<byte> message, ulong nonce, out SettingsReport? report) =>
-                (report = ReadAnswer(message, nonce, replica.Id)) is not null)));
+            WriteQuery, (message, nonce) => ReadAnswer(message, nonce, replica.Id))));
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
         MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce);

@@ -20,12 +20,8 @@ internal sealed class FoundingProtocol(byte[] secret)
     public Task<FounderCard?> AskAsync(FoundingInvitation invitation, ReplicaInfo replica, TimeSpan timeout) =>
         MonitorClient.ExchangeAsync(replica, SizeBytes, timeout,
             (message, nonce) => Write(message, Query, nonce, new byte[FounderCard.SizeBytes]),
-            (ReadOnlySpan<byte> message, ulong nonce, out FounderCard? card) =>
-            {
-                card = MonitorProtocol.IsAnswer(message, Answer, SizeBytes, nonce)
-                    ? FounderCard.Read(invitation, replica.Id, _cipher.Open(message, HeaderBytes)) : null;
-                return card is not null;
-            });
+            (message, nonce) => MonitorProtocol.IsAnswer(message, Answer, SizeBytes, nonce)
+                ? FounderCard.Read(invitation, replica.Id, _cipher.Open(message, HeaderBytes)) : null);
 
     /// <summary>Accepts any bytes; null unless they are a query from a holder of the invitation.</summary>
     public byte[]? TryAnswer(ReadOnlySpan<byte> message, ReadOnlySpan<byte> card)

@@ -70,8 +70,7 @@ internal sealed class WelcomeDownload(MemberInvitation invitation, KeySigner key
         Task<WelcomePart?> AskAsync(int offset) => ending.IsCancellationRequested ? Task.FromResult<WelcomePart?>(null)
             : MonitorClient.ExchangeAsync(contact, WelcomeProtocol.QueryBytes, timeout,
                 (message, nonce) => WelcomeProtocol.WriteQuery(message, nonce, _tag, offset),
-                (ReadOnlySpan<byte> message, ulong nonce, out WelcomePart? part) =>
-                    (part = WelcomeProtocol.ReadAnswer(message, nonce, CipherFor)) is not null);
+                (message, nonce) => WelcomeProtocol.ReadAnswer(message, nonce, CipherFor));
 
         JoinCipher? CipherFor(byte[] point)
         {

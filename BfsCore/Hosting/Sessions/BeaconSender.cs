@@ -33,7 +33,7 @@ internal sealed class BeaconSender(SessionTicket ticket, string host, string mou
             return Task.CompletedTask;
         }
         byte[] datagram = SessionProtocol.WriteBeacon(beacon, ticket, cipher);
-        return MonitorClient.ExchangeAsync(replica, datagram.Length, s_noWait, (message, _) => datagram.CopyTo(message),
-            (ReadOnlySpan<byte> _, ulong _, out bool answered) => answered = false);
+        return MonitorClient.ExchangeAsync<object>(replica, datagram.Length, s_noWait,
+            (message, _) => datagram.CopyTo(message), (_, _) => null);
     }
 }

@@ -67,7 +67,6 @@ internal static class SessionQuery
         Task<(int, byte[])?> FetchAsync(int chunk) => MonitorClient.ExchangeAsync(replica, SessionProtocol.SizeBytes,
             timeout, (message, nonce) => SessionProtocol.WriteQuery(message, nonce, chunk * SessionProtocol.ChunkBytes,
                 id, ticket is null ? default : ticket.Bytes, kind),
-            (ReadOnlySpan<byte> message, ulong nonce, out (int, byte[])? answer) =>
-                (answer = SessionProtocol.ReadAnswer(message, nonce)) is not null);
+            SessionProtocol.ReadAnswer);
     }
 }

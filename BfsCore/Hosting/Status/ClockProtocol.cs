@@ -29,8 +29,7 @@ internal static class ClockProtocol
         {
             long asked = WallNanos;
             return MonitorClient.ExchangeAsync(replica, SizeBytes, timeout, WriteQuery,
-                (ReadOnlySpan<byte> message, ulong nonce, out ClockReport? report) =>
-                    (report = ReadAnswer(message, nonce, replica.Id, asked, WallNanos)) is not null);
+                (message, nonce) => ReadAnswer(message, nonce, replica.Id, asked, WallNanos));
         }));
 
     public static void WriteQuery(Span<byte> message, ulong nonce) =>

@@ -42,8 +42,7 @@ internal static class HealthProtocol
     public static Task<HealthReport?> AskAsync(ReplicaInfo replica, int n, long probeAt, TimeSpan timeout) =>
         MonitorClient.ExchangeAsync(replica, SizeFor(n), timeout,
             (message, nonce) => WriteQuery(message, nonce, probeAt),
-            (ReadOnlySpan<byte> message, ulong nonce, out HealthReport? report) =>
-                (report = ReadAnswer(message, n, nonce, replica.Id)) is not null);
+            (message, nonce) => ReadAnswer(message, n, nonce, replica.Id));
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, int n, out ulong nonce, out long probeAt)
     {

@@ -23,11 +23,11 @@ internal static class KeyCounterProtocol
     /// <summary>The highest counter above <paramref name="own"/> that a correct replica has; 0 if none.</summary>
     public static async Task<ulong> FindLaterAsync(ClusterConfig config, ClientId client, ulong own, TimeSpan timeout)
     {
-        ulong[] counters = await Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync(replica,
-            SizeBytes, timeout, (message, _) => Write(message, Query, replica.Id, client, own),
-            (ReadOnlySpan<byte> message, ulong _, out ulong counter) =>
-                (counter = ReadAnswer(message, replica, client)) > own))).ConfigureAwait(false);
-        return counters.OrderDescending().ElementAt(config.Quorums.Lying);
+        ulong?[] counters = await Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync<ulong?>(
+            replica, SizeBytes, timeout, (message, _) => Write(message, Query, replica.Id, client, own),
+            (message, _) => ReadAnswer(message, replica, client) is var counter && counter > own ? counter : null)))
+            .ConfigureAwait(false);
+        return counters.OrderDescending().ElementAt(config.Quorums.Lying) ?? 0;
     }
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ClientId client, out ulong counter)

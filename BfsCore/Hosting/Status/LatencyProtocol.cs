@@ -29,8 +29,7 @@ internal static class LatencyProtocol
     /// <summary>Asks all replicas at once; null for one that does not answer in time.</summary>
     public static Task<LatencyReport?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
         Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync(replica, SizeBytes, timeout,
-            WriteQuery, (ReadOnlySpan<byte> message, ulong nonce, out LatencyReport? report) =>
-                (report = ReadAnswer(message, nonce, replica.Id)) is not null)));
+            WriteQuery, (message, nonce) => ReadAnswer(message, nonce, replica.Id))));
 
     public static void WriteQuery(Span<byte> message, ulong nonce) =>
         MonitorProtocol.Begin(message, Query, SizeBytes, nonce);

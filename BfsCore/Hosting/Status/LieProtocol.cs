@@ -39,11 +39,11 @@ internal static class LieProtocol
     private const ushort Answer = 43;
 
     /// <returns>False after a timeout, as with any replica that was not started for tests.</returns>
-    public static Task<bool> SendAsync(ReplicaInfo replica, Lies lies, TimeSpan timeout) =>
-        MonitorClient.ExchangeAsync(replica, SizeBytes, timeout,
+    public static async Task<bool> SendAsync(ReplicaInfo replica, Lies lies, TimeSpan timeout) =>
+        await MonitorClient.ExchangeAsync<bool?>(replica, SizeBytes, timeout,
             (message, nonce) => Write(message, Command, nonce, lies),
-            (ReadOnlySpan<byte> message, ulong nonce, out bool done) =>
-                done = MonitorProtocol.IsAnswer(message, Answer, SizeBytes, nonce));
+            (message, nonce) => MonitorProtocol.IsAnswer(message, Answer, SizeBytes, nonce) ? true : null)
+            .ConfigureAwait(false) ?? false;
 
     public static bool TryReadCommand(ReadOnlySpan<byte> message, out ulong nonce, out Lies lies)
     {

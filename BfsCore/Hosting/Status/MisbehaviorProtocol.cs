@@ -22,8 +22,7 @@ internal static class MisbehaviorProtocol
     /// <summary>Asks all replicas at once; null for one that does not answer in time.</summary>
     public static Task<ReplicaTestimony?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
         Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync(replica, SizeBytes, timeout,
-            WriteQuery, (ReadOnlySpan<byte> message, ulong nonce, out ReplicaTestimony? testimony) =>
-                (testimony = ReadAnswer(message, nonce, replica.Id, config.N, WallNanos)) is not null)));
+            WriteQuery, (message, nonce) => ReadAnswer(message, nonce, replica.Id, config.N, WallNanos))));
 
     public static void WriteQuery(Span<byte> message, ulong nonce) =>
         MonitorProtocol.Begin(message, Query, SizeBytes, nonce);

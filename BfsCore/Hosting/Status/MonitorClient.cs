@@ -13,10 +13,6 @@ public static class MonitorClient
 {
     private const int ResendMillis = 100;
 
-    internal delegate void WriteMessage(Span<byte> message, ulong nonce);
-
-    internal delegate bool ReadAnswer<T>(ReadOnlySpan<byte> message, ulong nonce, out T answer);
-
     /// <summary>Asks all replicas at once and waits for the answers.</summary>
     /// <param name="timeout">How long to wait for one that does not answer.</param>
     /// <returns>Per replica its answer, or null when it could not be reached.</returns>
@@ -41,8 +37,9 @@ public static class MonitorClient
     /// </summary>
     public static async Task<LinkReport[]?[]> AskLinksAsync(ClusterConfig config, TimeSpan timeout) =>
         await Task.WhenAll(config.Replicas.Select(replica => ExchangeAsync(replica, LinksProtocol.SizeFor(config.N),
-            timeout, LinksProtocol.WriteQuery, (ReadOnlySpan<byte> message, ulong nonce, out LinkReport[]? links) =>
-                LinksProtocol.TryReadAnswer(message, config.N, nonce, replica.Id, out links)))).ConfigureAwait(false);
+            timeout, LinksProtocol.WriteQuery, (message, nonce) =>
+                LinksProtocol.TryReadAnswer(message, config.N, nonce, replica.Id, out LinkReport[] links)
+                    ? links : null))).ConfigureAwait(false);
 
     /// <summary>
     /// Asks all replicas at once for their builds; null for one that does not answer in time, such as an earlier build.
@@ -51,26 +48,23 @@ public static class MonitorClient
         await Task.WhenAll(config.Replicas.Select(replica => AskBuildAsync(replica, timeout))).ConfigureAwait(false);
 
     internal static Task<BuildReport?> AskBuildAsync(ReplicaInfo replica, TimeSpan timeout) =>
-        ExchangeAsync(replica, BuildProtocol.SizeBytes, timeout, BuildProtocol.WriteQuery,
-            (ReadOnlySpan<byte> message, ulong nonce, out BuildReport? report) =>
-            {
-                report = BuildProtocol.TryReadAnswer(message, nonce, replica.Id, out BuildReport read) ? read : null;
-                return report is not null;
-            });
+        ExchangeAsync<BuildReport?>(replica, BuildProtocol.SizeBytes, timeout, BuildProtocol.WriteQuery,
+            (message, nonce) =>
+                BuildProtocol.TryReadAnswer(message, nonce, replica.Id, out BuildReport report) ? report : null);
 
-    private static Task<MonitorAnswer?> SendAsync(ReplicaInfo replica, TimeSpan timeout, WriteMessage write) =>
-        ExchangeAsync(replica, MonitorProtocol.QueryBytes, timeout, write,
-            (ReadOnlySpan<byte> message, ulong nonce, out MonitorAnswer? answer) =>
-            {
-                answer = MonitorProtocol.TryReadAnswer(message, nonce, out MonitorAnswer read) ? read : null;
-                return answer?.Id == replica.Id.Value;
-            });
+    private static Task<MonitorAnswer?> SendAsync(ReplicaInfo replica, TimeSpan timeout,
+        Action<Span<byte>, ulong> write) =>
+        ExchangeAsync<MonitorAnswer?>(replica, MonitorProtocol.QueryBytes, timeout, write, (message, nonce) =>
+            MonitorProtocol.TryReadAnswer(message, nonce, out MonitorAnswer answer) && answer.Id == replica.Id.Value
+                ? answer : null);
 
     /// <summary>Asks a replica at all its addresses at once, so that an unreachable address costs no time.</summary>
-    /// <param name="read">Called for one datagram at a time, and not after the exchange has ended.</param>
-    /// <returns>The first answer, or default if there is none in time.</returns>
+    /// <typeparam name="T">A class or a nullable value.</typeparam>
+    /// <param name="write">Writes the query with a nonce.</param>
+    /// <param name="read">Null for no answer. Called for one datagram at a time, and not after the exchange.</param>
+    /// <returns>The first answer, or null if there is none in time.</returns>
     internal static async Task<T?> ExchangeAsync<T>(ReplicaInfo replica, int queryBytes, TimeSpan timeout,
-        WriteMessage write, ReadAnswer<T?> read)
+        Action<Span<byte>, ulong> write, Func<ReadOnlySpan<byte>, ulong, T?> read)
     {
         IPEndPoint[] endPoints = await ReplicaAddresses.FindAsync(replica).ConfigureAwait(false);
         byte[] query = new byte[queryBytes];
@@ -78,7 +72,7 @@ public static class MonitorClient
         write(query, nonce);
         using var answered = new CancellationTokenSource();
         var reading = new Lock();
-        (bool found, T? result) = (false, default);
+        T? result = default;
         await Task.WhenAll(endPoints.Select(async endPoint =>
         {
             if (await RepeatAsync(endPoint, query, timeout, Accept, answered.Token).ConfigureAwait(false))
@@ -86,13 +80,14 @@ public static class MonitorClient
                 await answered.CancelAsync().ConfigureAwait(false);
             }
         })).ConfigureAwait(false);
-        return found ? result : default;
+        return result;
 
         bool Accept(ReadOnlySpan<byte> datagram)
         {
             lock (reading)
             {
-                return found = found || read(datagram, nonce, out result);
+                result ??= read(datagram, nonce);
+                return result is not null;
             }
         }
     }

@@ -113,9 +113,8 @@ public sealed class WireSecrecyTests : IAsyncLifetime
             Assert.True(SpinWait.SpinUntil(() => ClusterFile.Read(absent.ClusterFile).Replicas[3].Host == Host,
                 s_patience));
         }
-        Assert.False(await MonitorClient.ExchangeAsync(_config.Replicas[0], MemberQuery.SizeBytes,
-            TimeSpan.FromMilliseconds(300), MemberQuery.WriteForSignature,
-            (ReadOnlySpan<byte> _, ulong _, out bool answered) => answered = true), "a stranger was answered");
+        Assert.Null(await MonitorClient.ExchangeAsync(_config.Replicas[0], MemberQuery.SizeBytes,
+            TimeSpan.FromMilliseconds(300), MemberQuery.WriteForSignature, (_, _) => "a stranger was answered"));
 
         byte[][] secrets =
         [
