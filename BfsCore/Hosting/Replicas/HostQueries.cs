@@ -3,43 +3,56 @@ using BfsCore.Replication;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>Answers the queries for a replica's links, build, clocks and latencies.</summary>
+/// <summary>Answers the queries for a replica's links, build, clocks, latencies and configuration.</summary>
 /// <param name="replica">Null for an unreplicated server.</param>
 /// <param name="speaks">The protocol version that it announces.</param>
-internal sealed class HostQueries(ReplicaId id, int n, UdpTransport transport, EventLoop loop, Replica? replica,
-    int speaks, ReplicaCounters counters, LatencyHistogram? syncs) : IStatusQuery
+internal sealed class HostQueries(ReplicaId id, ClusterConfig config, UdpTransport transport, EventLoop loop,
+    Replica? replica, int speaks, ReplicaCounters counters, LatencyHistogram? syncs) : IStatusQuery
 {
+    /// <summary>More than the longest of these queries: that for the links of 64 replicas.</summary>
+    private const int MaxQueryBytes = 2048;
+
+    private (ClusterConfig? Config, byte[] Report) _settings;
+
     public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
     {
-        if (LinksProtocol.TryReadQuery(message, n, out ulong nonce))
+        // An answer has the size of its query.
+        Span<byte> answer = stackalloc byte[Math.Min(message.Length, MaxQueryBytes)];
+        if (LinksProtocol.TryReadQuery(message, config.N, out ulong nonce))
         {
-            Span<byte> links = stackalloc byte[LinksProtocol.SizeFor(n)];
-            LinksProtocol.WriteAnswer(links, nonce, id, transport.Links);
-            transport.Answer(source, links);
-            return true;
+            LinksProtocol.WriteAnswer(answer, nonce, id, transport.Links);
         }
-        if (BuildProtocol.TryReadQuery(message, out nonce))
+        else if (BuildProtocol.TryReadQuery(message, out nonce))
         {
-            Span<byte> build = stackalloc byte[BuildProtocol.SizeBytes];
-            BuildProtocol.WriteAnswer(build, nonce, id,
+            BuildProtocol.WriteAnswer(answer, nonce, id,
                 new BuildReport(BuildReport.Own, speaks, replica?.VersionInForce));
-            transport.Answer(source, build);
-            return true;
         }
-        if (ClockProtocol.TryReadQuery(message, out nonce))
+        else if (ClockProtocol.TryReadQuery(message, out nonce))
         {
-            Span<byte> clocks = stackalloc byte[ClockProtocol.SizeBytes];
-            ClockProtocol.WriteAnswer(clocks, nonce, id, loop.Now.WallNanos, replica?.AgreedClockNanos ?? 0);
-            transport.Answer(source, clocks);
-            return true;
+            ClockProtocol.WriteAnswer(answer, nonce, id, loop.Now.WallNanos, replica?.AgreedClockNanos ?? 0);
         }
-        if (LatencyProtocol.TryReadQuery(message, out nonce))
+        else if (LatencyProtocol.TryReadQuery(message, out nonce))
         {
-            Span<byte> latencies = stackalloc byte[LatencyProtocol.SizeBytes];
-            LatencyProtocol.WriteAnswer(latencies, nonce, id, counters.RequestLatency, syncs);
-            transport.Answer(source, latencies);
-            return true;
+            LatencyProtocol.WriteAnswer(answer, nonce, id, counters.RequestLatency, syncs);
         }
-        return false;
+        else if (SettingsProtocol.TryReadQuery(message, out nonce))
+        {
+            SettingsProtocol.WriteAnswer(answer, nonce, id, ReportOf(replica?.Applied ?? config));
+        }
+        else
+        {
+            return false;
+        }
+        transport.Answer(source, answer);
+        return true;
+    }
+
+    private byte[] ReportOf(ClusterConfig applied)
+    {
+        if (!ReferenceEquals(applied, _settings.Config))
+        {
+            _settings = (applied, SettingsProtocol.Encode(SettingsReport.Of(applied)));
+        }
+        return _settings.Report;
     }
 }

@@ -207,11 +207,10 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             });
             throw;
         }
-        _queries.Add(new HostQueries(id, _config.N, _transport, _loop, _replica, _speaks, _counters,
+        _queries.Add(new HostQueries(id, _config, _transport, _loop, _replica, _speaks, _counters,
             _saver.SyncLatency));
         _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
         _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
-        _queries.Add(new SettingsQuery(id, _transport, () => _replica?.Applied ?? _config));
         _monitor = channel is null ? null : new(channel, _loop, _replica, _damage, Describe, logger);
         _changes = new ChangeWatch(directory, id, _config, logger);
         _heardMicros = new long[_config.N];
