@@ -62,6 +62,19 @@ public static class ClusterFile
         }
     }
 
+    /// <returns>Null where <see cref="Read"/> would refuse the file.</returns>
+    internal static ClusterConfig? TryRead(string path)
+    {
+        try
+        {
+            return Read(path);
+        }
+        catch (ClusterFileException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Writes a cluster file. The configuration must be valid.</summary>
     /// <exception cref="IOException">The file cannot be written.</exception>
     public static void Write(string path, ClusterConfig config)
@@ -122,6 +135,19 @@ public static class ClusterFile
         [0xFE, 0xFF, ..] => Encoding.UTF8.GetBytes(Encoding.BigEndianUnicode.GetString(text, 2, text.Length - 2)),
         _ => text,
     };
+
+    /// <summary>Accepts any bytes; null unless they are a valid cluster file.</summary>
+    internal static ClusterConfig? TryParse(ReadOnlyMemory<byte> bytes)
+    {
+        try
+        {
+            return Parse(bytes);
+        }
+        catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
+        {
+            return null;
+        }
+    }
 
     internal static ClusterConfig Parse(ReadOnlyMemory<byte> bytes)
     {

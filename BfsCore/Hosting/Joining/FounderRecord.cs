@@ -27,19 +27,9 @@ internal sealed class FounderRecord
     }
 
     /// <returns>Null if there is none, or it cannot be read: the replica works without it.</returns>
-    public static FounderRecord? Read(ClusterDirectory directory, ReplicaId id)
-    {
-        try
-        {
-            return File.Exists(PathOf(directory, id))
-                && SmallFile.Read(PathOf(directory, id), SizeBytes) is { Length: SizeBytes } bytes
-                ? new FounderRecord(bytes) : null;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return null;
-        }
-    }
+    public static FounderRecord? Read(ClusterDirectory directory, ReplicaId id) =>
+        SmallFile.ReadOptional(PathOf(directory, id), SizeBytes) is { Length: SizeBytes } bytes
+            ? new FounderRecord(bytes) : null;
 
     /// <summary>As <see cref="FoundingProtocol.TryAnswer"/>.</summary>
     public byte[]? TryAnswer(ReadOnlySpan<byte> message, DateTimeOffset now) =>

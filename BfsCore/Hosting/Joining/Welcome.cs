@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Text.Json;
 
 namespace BfsCore.Hosting.Joining;
 
@@ -32,7 +31,7 @@ internal static class Welcome
     /// <summary>Accepts any bytes; null unless they are the signed chain that the invitation pins.</summary>
     public static ClusterConfig? Read(ReadOnlyMemory<byte> bytes, MemberInvitation invitation)
     {
-        if (!TryTake(ref bytes, out ReadOnlyMemory<byte> file) || TryParse(file) is not { } founding)
+        if (!TryTake(ref bytes, out ReadOnlyMemory<byte> file) || ClusterFile.TryParse(file) is not { } founding)
         {
             return null;
         }
@@ -64,18 +63,6 @@ internal static class Welcome
             authority = authority.After(change);
         }
         return true;
-    }
-
-    private static ClusterConfig? TryParse(ReadOnlyMemory<byte> file)
-    {
-        try
-        {
-            return ClusterFile.Parse(file);
-        }
-        catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
-        {
-            return null;
-        }
     }
 
     private static bool TryTake(ref ReadOnlyMemory<byte> rest, out ReadOnlyMemory<byte> piece)

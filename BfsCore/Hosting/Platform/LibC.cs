@@ -79,7 +79,7 @@ internal static unsafe partial class LibC
     public static partial int Open(string path, int flags);
 
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    public static partial int Sync(int file);
+    public static partial int Sync(SafeFileHandle file);
 
     /// <summary>Like fsync, but skips metadata that reading does not need, such as timestamps.</summary>
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
@@ -144,6 +144,13 @@ internal static unsafe partial class LibC
     public static void* MapAnonymousMemory(void* address, long bytes, int protection) =>
         MapAnonymously(address, (nuint)bytes, protection, MapPrivate | MapAnonymous | MapNoReserve | (address == null
             ? 0 : MapFixed), -1, 0);
+
+    /// <exception cref="IOException">It cannot be opened.</exception>
+    public static SafeFileHandle OpenDirectory(string path)
+    {
+        int descriptor = Open(path, OpenReadOnly);
+        return descriptor >= 0 ? new SafeFileHandle(descriptor, ownsHandle: true) : throw Error("opening " + path);
+    }
 
     /// <summary>The file system that a path is on; zero if there is no such path.</summary>
     public static ulong DeviceOf(string path)

@@ -38,6 +38,19 @@ internal static class SmallFile
         }
     }
 
+    /// <summary>Like <see cref="Read"/>, but also null if the file is missing or cannot be read at all.</summary>
+    public static byte[]? ReadOptional(string path, int maxBytes)
+    {
+        try
+        {
+            return File.Exists(path) ? Read(path, maxBytes) : null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Opens any file for reading, without waiting, and on Linux without a lock.</summary>
     public static SafeFileHandle Open(string path) =>
         // Opening a FIFO waits for a writer otherwise. If that fails, .NET fails too, with the usual exception.

@@ -92,13 +92,8 @@ public static class UnixSockets
 
     private static void Reach(string path, Action<System.Net.EndPoint> action)
     {
-        string directory = Path.GetDirectoryName(Path.GetFullPath(path))!;
-        int descriptor = LibC.Open(directory, LibC.OpenReadOnly);
-        if (descriptor < 0)
-        {
-            throw LibC.Error("opening " + directory);
-        }
-        using var handle = new SafeFileHandle(descriptor, ownsHandle: true);
+        using SafeFileHandle directory = LibC.OpenDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+        nint descriptor = directory.DangerousGetHandle();
         action(new UnixDomainSocketEndPoint(
             string.Create(CultureInfo.InvariantCulture, $"/proc/self/fd/{descriptor}/{Path.GetFileName(path)}")));
     }

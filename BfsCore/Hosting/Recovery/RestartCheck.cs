@@ -34,9 +34,10 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
     /// <summary>Starts the replica, and notes the configuration that it has read.</summary>
     public async Task ObserveStartAsync(Func<Task> start)
     {
-        ClusterConfig? before = TryRead();
+        // The next check reports a damaged file.
+        ClusterConfig? before = ClusterFile.TryRead(directory.ClusterFile);
         await start().ConfigureAwait(false);
-        ClusterConfig? after = TryRead();
+        ClusterConfig? after = ClusterFile.TryRead(directory.ClusterFile);
         // If the file was edited meanwhile, nobody knows which version the replica has read.
         _hasFitted = before is not null && after is not null
             && !ClusterFile.ChangedFields(before.Founding, after.Founding).Any();
@@ -76,19 +77,6 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
             or TransportException)
         {
             throw new MonitorException(e.Message);
-        }
-    }
-
-    /// <returns>Null if the file is damaged, which the next check reports.</returns>
-    private ClusterConfig? TryRead()
-    {
-        try
-        {
-            return ClusterFile.Read(directory.ClusterFile);
-        }
-        catch (ClusterFileException)
-        {
-            return null;
         }
     }
 

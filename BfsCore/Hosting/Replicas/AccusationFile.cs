@@ -17,21 +17,14 @@ internal sealed class AccusationFile(string replicaDirectory, int n)
 
     public IReadOnlyList<Claim> Load(long nowNanos)
     {
-        try
-        {
-            if (SmallFile.Read(_path, sizeof(long) + (MaxClaims * ClaimCodec.ClaimBytes))
-                is not { Length: >= sizeof(long) } bytes)
-            {
-                return [];
-            }
-            // Dated in the future, its claims would never expire.
-            long savedNanos = Math.Clamp(BinaryPrimitives.ReadInt64LittleEndian(bytes), 0, nowNanos);
-            return ClaimCodec.ReadAll(bytes.AsSpan(sizeof(long)), n, savedNanos);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        byte[]? bytes = SmallFile.ReadOptional(_path, sizeof(long) + (MaxClaims * ClaimCodec.ClaimBytes));
+        if (bytes is not { Length: >= sizeof(long) })
         {
             return [];
         }
+        // Dated in the future, its claims would never expire.
+        long savedNanos = Math.Clamp(BinaryPrimitives.ReadInt64LittleEndian(bytes), 0, nowNanos);
+        return ClaimCodec.ReadAll(bytes.AsSpan(sizeof(long)), n, savedNanos);
     }
 
     /// <returns>False if the disk refuses it.</returns>

@@ -70,14 +70,7 @@ internal sealed class ChangeWatch(ClusterDirectory directory, ReplicaId id, Clus
         {
             MemberFiles.Keep(directory, change);
         }
-        try
-        {
-            return ClusterFile.Read(directory.ClusterFile) is var stored && stored.N == started.N ? stored : null;
-        }
-        catch (ClusterFileException)
-        {
-            return null;
-        }
+        return ClusterFile.TryRead(directory.ClusterFile) is { } stored && stored.N == started.N ? stored : null;
     }
 
     private void LogSettings(ClusterConfig applied)

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Replicas;
@@ -64,31 +63,14 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
     }
 
     /// <returns>Nothing if it cannot be read.</returns>
-    private byte[] ReadBytes()
-    {
-        try
-        {
-            return File.Exists(_path) ? SmallFile.Read(_path, MaxFileBytes) ?? [] : [];
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return [];
-        }
-    }
+    private byte[] ReadBytes() => SmallFile.ReadOptional(_path, MaxFileBytes) ?? [];
 
     /// <returns>Null if it is missing or damaged.</returns>
     private ClusterConfig? ReadCopy(ClusterConfig config)
     {
-        try
-        {
-            byte[] copy = ReadBytes();
-            return copy.AsSpan().SequenceEqual(ClusterFile.Serialize(config.Founding))
-                ? config.Founding : ClusterFile.Parse(copy);
-        }
-        catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
-        {
-            return null;
-        }
+        byte[] copy = ReadBytes();
+        return copy.AsSpan().SequenceEqual(ClusterFile.Serialize(config.Founding))
+            ? config.Founding : ClusterFile.TryParse(copy);
     }
 
     private string? ContradictionOfCopy(ClusterConfig config, ClusterConfig copy)

@@ -90,13 +90,8 @@ public static class DurableFile
         {
             return;
         }
-        int descriptor = LibC.Open(directory, LibC.OpenReadOnly);
-        if (descriptor < 0)
-        {
-            throw LibC.Error("opening " + directory);
-        }
-        using var handle = new SafeFileHandle(descriptor, ownsHandle: true);
-        if (LibC.Sync(descriptor) != 0)
+        using SafeFileHandle handle = LibC.OpenDirectory(directory);
+        if (LibC.Sync(handle) != 0)
         {
             throw LibC.Error("flushing " + directory);
         }
