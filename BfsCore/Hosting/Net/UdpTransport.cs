@@ -44,11 +44,11 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     /// <summary>The offset of the loop's clock from the one that channels read.</summary>
     private long _loopClockMicros;
 
-    private UdpTransport(ClusterConfig config, ReplicaEndPoints endPoints, IPEndPoint local, int self,
-        bool betweenMachines)
+    /// <param name="id">Null for a client.</param>
+    private UdpTransport(ClusterConfig config, ReplicaId? id, bool betweenMachines)
     {
-        _endPoints = endPoints;
-        (_config, _self) = (config, self);
+        (_config, _self, _endPoints) = (config, id?.Value ?? -1, new ReplicaEndPoints(config, id));
+        IPEndPoint local = _endPoints.Local;
         try
         {
             _socket = new UdpSocket(local);
@@ -71,30 +71,30 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         {
             UpdateAddress(i);
         }
-        if (self >= 0 && config.N > 1 && !OperatingSystem.IsWindows())
+        if (_self >= 0 && config.N > 1 && !OperatingSystem.IsWindows())
         {
             _fromReplicas = ReplicaLane.TryOpen(_socket, OtherEndPoints);
         }
         bool multicastsInPlain = config.Encryption == Encryption.Never && config.MulticastGroup is not null;
         if (config.Mode != ClusterMode.NoRep && (config.Encryption == Encryption.Always
-            || ((betweenMachines || !endPoints.OnOneMachine || endPoints.HasSeveralNames) && !multicastsInPlain)))
+            || ((betweenMachines || !_endPoints.OnOneMachine || _endPoints.HasSeveralNames) && !multicastsInPlain)))
         {
-            _socket.OtherFamily = endPoints.TryOpenOtherFamily();
+            _socket.OtherFamily = _endPoints.TryOpenOtherFamily();
             _channels = new Channels(config, _socket, _socket.ReceiveBufferBytes / BufferBytesOfPacket)
             {
-                NotHeard = endPoints.TryNext,
-                HeardAt = endPoints.Follow,
+                NotHeard = _endPoints.TryNext,
+                HeardAt = _endPoints.Follow,
             };
         }
-        else if (self >= 0 && config.MulticastGroup is { } group && local.AddressFamily == AddressFamily.InterNetwork)
+        else if (_self >= 0 && config.MulticastGroup is { } group && local.AddressFamily == AddressFamily.InterNetwork)
         {
-            _multicast = MulticastPath.TryJoin(group, local, _socket.Socket, self, config.N);
+            _multicast = MulticastPath.TryJoin(group, local, _socket.Socket, _self, config.N);
         }
-        _plain = new PlainSender(_socket, _replicas, _multicast, config.DatagramBytes, isClient: self < 0);
+        _plain = new PlainSender(_socket, _replicas, _multicast, config.DatagramBytes, isClient: _self < 0);
         // Between machines, multicast is there to save the copies that streams would send.
-        if (config.Mode != ClusterMode.NoRep && (_channels is not null || endPoints.OnOneMachine))
+        if (config.Mode != ClusterMode.NoRep && (_channels is not null || _endPoints.OnOneMachine))
         {
-            _streams = new Streams(config, this, isClient: self < 0, onOneMachine: _channels is null);
+            _streams = new Streams(config, this, isClient: _self < 0, onOneMachine: _channels is null);
         }
     }
 
@@ -104,19 +104,12 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         ForReplica(config, self, betweenMachines: false);
 
     /// <param name="betweenMachines">Even if all are on loopback: for tests.</param>
-    internal static UdpTransport ForReplica(ClusterConfig config, ReplicaId self, bool betweenMachines)
-    {
-        var endPoints = new ReplicaEndPoints(config, self);
-        return new UdpTransport(config, endPoints, endPoints.Local, self.Value, betweenMachines);
-    }
+    internal static UdpTransport ForReplica(ClusterConfig config, ReplicaId self, bool betweenMachines) =>
+        new(config, self, betweenMachines);
 
     /// <summary>The transport of a client, bound to any free port.</summary>
     /// <exception cref="TransportException">No host name resolves.</exception>
-    public static UdpTransport ForClient(ClusterConfig config)
-    {
-        var endPoints = new ReplicaEndPoints(config);
-        return new UdpTransport(config, endPoints, endPoints.Local, self: -1, betweenMachines: false);
-    }
+    public static UdpTransport ForClient(ClusterConfig config) => new(config, id: null, betweenMachines: false);
 
     /// <summary>The descriptor to wait on.</summary>
     public int Descriptor => _socket.Descriptor;
@@ -184,7 +177,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         bool received = false;
         for (int batch = 0; batch < maxBatches; batch++)
         {
-            int count = socket.Receive();
+            int count = socket.Incoming.Receive();
             if (socket == _socket && HasLarge(count))
             {
                 // A large request replaces the slot's previous one. The pre-prepare that names the previous one may
@@ -193,8 +186,8 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
             }
             for (int i = 0; i < count; i++)
             {
-                ReadOnlySpan<byte> datagram = socket.Datagram(i);
-                SourceAddress source = _addresses.Encode(socket.Source(i));
+                ReadOnlySpan<byte> datagram = socket.Incoming.Datagram(i);
+                SourceAddress source = _addresses.Encode(socket.Incoming.Source(i));
                 if (_faults is not null && _faults.DropsFrom(source))
                 {
                     continue;
@@ -215,7 +208,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
                 }
             }
             received |= count > 0;
-            if (!socket.MayHaveMore)
+            if (!socket.Incoming.MayHaveMore)
             {
                 break;
             }
@@ -227,7 +220,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     {
         for (int i = 0; i < count; i++)
         {
-            if (_socket.Datagram(i).Length > _config.InlineThresholdBytes)
+            if (_socket.Incoming.Datagram(i).Length > _config.InlineThresholdBytes)
             {
                 return true;
             }

@@ -12,14 +12,12 @@ internal sealed class ChildProcess : IDisposable
     private const int SigTerm = 15;
 
     private readonly Process _process;
-    private readonly Task _reading;
 
     private ChildProcess(Process process, Action<string> onLine)
     {
         _process = process;
         Pid = process.Id;
-        _reading = ReadAsync(onLine);
-        Ended = WaitAsync();
+        Ended = WaitAsync(ReadAsync(onLine));
     }
 
     public int Pid { get; }
@@ -96,10 +94,10 @@ internal sealed class ChildProcess : IDisposable
 
     public void Dispose() => _process.Dispose();
 
-    private async Task<int> WaitAsync()
+    private async Task<int> WaitAsync(Task reading)
     {
         await _process.WaitForExitAsync().ConfigureAwait(false);
-        await _reading.ConfigureAwait(false);
+        await reading.ConfigureAwait(false);
         return _process.ExitCode;
     }
 

@@ -18,18 +18,9 @@ public static class OtherReplicas
         FirstObstacle(await MonitorClient.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false), self);
 
     /// <param name="answers">One for each replica; null for one that does not answer.</param>
-    public static string? FirstObstacle(IReadOnlyList<MonitorAnswer?> answers, ReplicaId self)
-    {
-        for (int i = 0; i < answers.Count; i++)
-        {
-            string? obstacle = i == self.Value ? null : Obstacle(answers[i], i);
-            if (obstacle is not null)
-            {
-                return obstacle;
-            }
-        }
-        return null;
-    }
+    public static string? FirstObstacle(IReadOnlyList<MonitorAnswer?> answers, ReplicaId self) =>
+        Enumerable.Range(0, answers.Count).Where(i => i != self.Value).Select(i => Obstacle(answers[i], i))
+            .FirstOrDefault(obstacle => obstacle is not null);
 
     /// <summary>
     /// Counts the other replicas that vote, have a complete state, and have committed at least this far.

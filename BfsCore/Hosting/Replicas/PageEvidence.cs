@@ -23,7 +23,7 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
     /// <summary>The first <see cref="MaxPages"/> pages, in the order in which they were found.</summary>
     public IReadOnlyList<long> Pages => _pages;
 
-    public long Count { get; private set; }
+    public long Count => _seen.Count;
 
     /// <summary>How they were found, in a word.</summary>
     public string Cause => cause;
@@ -38,7 +38,6 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
         {
             return;
         }
-        Count++;
         if (_pages.Count >= MaxPages)
         {
             return;

@@ -106,9 +106,7 @@ internal sealed record SessionReport(IReadOnlyList<ClientSession> Clients, IRead
     public static void WriteText(ref WireWriter writer, string? text)
     {
         string bounded = text is { Length: > MaxTextLength } ? "..." + text[^(MaxTextLength - 3)..] : text ?? "";
-        byte[] bytes = Encoding.UTF8.GetBytes(bounded);
-        writer.U16((ushort)bytes.Length);
-        writer.Bytes(bytes);
+        writer.Name(Encoding.UTF8.GetBytes(bounded));
     }
 
     public static string? ReadText(ref WireReader reader) =>

@@ -67,15 +67,15 @@ public sealed class UdpSocketTests
         int next = 0;
         for (int tries = 0; next < s_sizes.Length && tries < 1000; tries++)
         {
-            int count = to.Receive();
+            int count = to.Incoming.Receive();
             for (int i = 0; i < count; i++, next += every)
             {
-                Assert.Equal(from.LocalEndPoint.Serialize().Buffer.Span[..8], to.Source(i)[..8]);
-                Assert.Equal(Content(next, s_sizes[next]), to.Datagram(i));
+                Assert.Equal(from.LocalEndPoint.Serialize().Buffer.Span[..8], to.Incoming.Source(i)[..8]);
+                Assert.Equal(Content(next, s_sizes[next]), to.Incoming.Datagram(i));
             }
             Thread.Sleep(count == 0 ? 1 : 0);
         }
         Assert.True(next >= s_sizes.Length, $"only {next} came");
-        Assert.Equal(0, to.Receive());
+        Assert.Equal(0, to.Incoming.Receive());
     }
 }

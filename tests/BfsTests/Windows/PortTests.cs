@@ -85,12 +85,12 @@ public class PortTests
             List<byte[]> received = [];
             for (int tries = 0; received.Count < 41 && tries < 1000; tries++)
             {
-                int count = to.Receive();
+                int count = to.Incoming.Receive();
                 for (int i = 0; i < count; i++)
                 {
                     Assert.Equal(from.LocalEndPoint.Serialize().Buffer.Span[..8].ToArray(),
-                        to.Source(i)[..8].ToArray());
-                    received.Add(to.Datagram(i).ToArray());
+                        to.Incoming.Source(i)[..8].ToArray());
+                    received.Add(to.Incoming.Datagram(i).ToArray());
                 }
                 Thread.Sleep(count == 0 ? 1 : 0);
             }

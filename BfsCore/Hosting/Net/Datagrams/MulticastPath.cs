@@ -20,7 +20,6 @@ internal sealed class MulticastPath : IDisposable
     private const long ProbeIntervalMillis = 1_000;
     private const long ReachableMillis = 3_500;
 
-    private readonly UdpSocket _receiving;
     private readonly int _self;
     private readonly long[] _heardMillis;
     private readonly byte[] _message = new byte[ProbeBytes];
@@ -28,7 +27,7 @@ internal sealed class MulticastPath : IDisposable
 
     private MulticastPath(UdpSocket receiving, IPEndPoint group, int self, int n)
     {
-        (_receiving, _self) = (receiving, self);
+        (Receiving, _self) = (receiving, self);
         Group = group.Serialize();
         _heardMillis = new long[n];
         Array.Fill(_heardMillis, long.MinValue / 2);
@@ -36,7 +35,7 @@ internal sealed class MulticastPath : IDisposable
 
     public SocketAddress Group { get; }
 
-    public UdpSocket Receiving => _receiving;
+    public UdpSocket Receiving { get; }
 
     /// <summary>
     /// Joins the group on the interface of the replica's address, and lets its socket send there; null where the
@@ -107,5 +106,5 @@ internal sealed class MulticastPath : IDisposable
         return _message;
     }
 
-    public void Dispose() => _receiving.Dispose();
+    public void Dispose() => Receiving.Dispose();
 }

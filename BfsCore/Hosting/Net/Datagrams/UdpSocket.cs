@@ -41,7 +41,6 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
     /// <summary>SIO_UDP_CONNRESET, by which a peer that is gone makes the next receive fail.</summary>
     private const int WindowsReportUnreachable = unchecked((int)0x9800000C);
 
-    private readonly ReceiveBatch _received;
     private readonly SendBatch _sending;
     private long _probesDropped;
 
@@ -75,7 +74,7 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
             SetBuffer(LinuxReceiveBuffer, LinuxForceReceive);
             SetBuffer(LinuxSendBuffer, LinuxForceSend);
         }
-        (_received, _sending) = (new ReceiveBatch(Socket, oneByOne), new SendBatch(Socket, oneByOne));
+        (Incoming, _sending) = (new ReceiveBatch(Socket, oneByOne), new SendBatch(Socket, oneByOne));
     }
 
     public int Descriptor { get; }
@@ -96,15 +95,7 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
     /// <inheritdoc cref="SendBatch.Sent"/>
     public long Sent => _sending.Sent;
 
-    /// <inheritdoc cref="ReceiveBatch.MayHaveMore"/>
-    public bool MayHaveMore => _received.MayHaveMore;
-
-    /// <summary>Receives up to a batch; returns the number of datagrams.</summary>
-    public int Receive() => _received.Receive();
-
-    public ReadOnlySpan<byte> Datagram(int index) => _received.Datagram(index);
-
-    public ReadOnlySpan<byte> Source(int index) => _received.Source(index);
+    public ReceiveBatch Incoming { get; }
 
     /// <summary>Queues a datagram of two parts; it is sent at <see cref="Flush"/> or when the batch is full.</summary>
     public void Queue(SocketAddress to, ReadOnlySpan<byte> head, ReadOnlySpan<byte> body)
@@ -131,7 +122,7 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
     {
         OtherFamily?.Dispose();
         Socket.Dispose();
-        _received.Dispose();
+        Incoming.Dispose();
         _sending.Dispose();
     }
 
