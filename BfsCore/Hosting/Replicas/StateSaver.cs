@@ -77,7 +77,6 @@ internal sealed class StateSaver
     /// <summary>Null if there is no log.</summary>
     public IVoteLog? Votes => _log ?? (IVoteLog?)_votes;
 
-    /// <inheritdoc cref="VoteLogFile.SyncLatency"/>
     public LatencyHistogram? SyncLatency => _votes?.SyncLatency;
 
     /// <summary>The number of used pages that startup verified.</summary>

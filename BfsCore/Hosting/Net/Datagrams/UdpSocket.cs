@@ -92,7 +92,6 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
     /// <inheritdoc cref="SendBatch.Dropped"/>
     public long Dropped => _sending.Dropped + _probesDropped;
 
-    /// <inheritdoc cref="SendBatch.Sent"/>
     public long Sent => _sending.Sent;
 
     public ReceiveBatch Incoming { get; }
@@ -107,7 +106,6 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
 
     public Span<byte> Reserve(SocketAddress to, int length) => For(to)._sending.Reserve(to, length);
 
-    /// <inheritdoc cref="SendBatch.QueueSame"/>
     public void QueueSame(SocketAddress to) => _sending.QueueSame(to);
 
     public void SendUnfragmented(SocketAddress to, ReadOnlySpan<byte> datagram) => For(to).SendProbe(to, datagram);

@@ -61,13 +61,11 @@ internal sealed class StreamConnection
 
     public bool WasOpen => _isOpen;
 
-    /// <inheritdoc cref="StreamPace.IsProven"/>
     public bool IsProven => _pace.IsProven;
 
     /// <summary>Whether the peer has yet to handle a message.</summary>
     public bool HasUnhandled => _outbox.Bytes > 0;
 
-    /// <inheritdoc cref="StreamPace.ArrivedBytes"/>
     public long ArrivedBytes => _pace.ArrivedBytes;
 
     /// <summary>Queues a message until <see cref="Flush"/>.</summary>

@@ -54,7 +54,6 @@ internal sealed class Streams : IDisposable
                 ToleranceMicros, Wake);
     }
 
-    /// <inheritdoc cref="StreamListener.Problem"/>
     public string? Problem => _listener?.Problem;
 
     /// <summary>When <see cref="Flush"/> is wanted at the latest, on <see cref="WaitSet.ClockMicros"/>.</summary>

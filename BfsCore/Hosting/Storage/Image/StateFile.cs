@@ -302,7 +302,6 @@ public sealed class StateFile : IDisposable
     /// <summary>Preallocates the reserve if the disk has space. Must not be called during a save.</summary>
     public void KeepReserve() => _reserve.Keep();
 
-    /// <inheritdoc cref="JournalReserve.TruncateIdle"/>
     internal void TruncateIdleJournal() => _reserve.TruncateIdle();
 
     /// <summary>

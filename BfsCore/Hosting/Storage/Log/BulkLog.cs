@@ -71,7 +71,6 @@ internal sealed class BulkLog : IBulkLog, IDisposable
     /// <summary>With the bulk data that a start would read.</summary>
     public long ReplayBytes => _log.Bytes + _store.PlacedBytes;
 
-    /// <inheritdoc cref="BulkStore.BytesSinceSave"/>
     public long PlacedSinceSaveBytes => _store.BytesSinceSave;
 
     /// <summary>The log refers to an image that may yet be put back, so it must stay until the next save.</summary>

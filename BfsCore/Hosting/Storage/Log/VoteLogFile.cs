@@ -84,7 +84,6 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
     /// <summary>An earlier process found that the log on disk may differ from what it wrote.</summary>
     internal bool WasTailMarkedAsLost => _parts[_current].Header.Boot == Guid.Empty;
 
-    /// <inheritdoc cref="VoteLogPart.HasBulkRecords"/>
     internal bool HasBulkRecords => _parts[_current].HasBulkRecords;
 
     /// <summary>The offset in the file at which the records end.</summary>
@@ -488,7 +487,6 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
 
     public void Read(LogRecordHandler handler) => _parts[_current].Read((_, record) => handler(record));
 
-    /// <inheritdoc cref="VoteLogPart.Read"/>
     internal void ReadWithOffsets(Action<long, ReadOnlySpan<byte>> handler) => _parts[_current].Read(handler);
 
     internal void ReadAt(long offset, Span<byte> bytes) => _parts[_current].ReadAt(offset, bytes);
