@@ -194,23 +194,19 @@ public sealed class Relay : IDisposable
 
     /// <summary>Sends a command's operations, from any thread.</summary>
     /// <param name="late">Drops those that have not been sent by then.</param>
-    internal Task<RawReply[]> InvokeAsync(byte[][] operations, CancellationToken late)
-    {
-        var started = new TaskCompletionSource<Task<RawReply[]>>();
-        var call = new CallToken();
-        late.Register(() => call.Interrupted = true);
-        _loop.Post(() => started.SetResult(Task.WhenAll(operations.Select(one =>
-            _stack.Snapshots.InvokeAsync(one, call)))));
-        return started.Task.Unwrap();
-    }
+    internal Task<RawReply[]> InvokeAsync(byte[][] operations, CancellationToken late) =>
+        PostCall(call => Task.WhenAll(operations.Select(one => _stack.Snapshots.InvokeAsync(one, call))), late);
 
     /// <inheritdoc cref="MountStack.ResumeAsync"/>
-    internal Task<Errno> ResumeAsync(CancellationToken late)
+    internal Task<Errno> ResumeAsync(CancellationToken late) =>
+        PostCall(call => _stack.ResumeAsync(call).AsTask(), late);
+
+    private Task<T> PostCall<T>(Func<CallToken, Task<T>> start, CancellationToken late)
     {
-        var started = new TaskCompletionSource<Task<Errno>>();
+        var started = new TaskCompletionSource<Task<T>>();
         var call = new CallToken();
         late.Register(() => call.Interrupted = true);
-        _loop.Post(() => started.SetResult(_stack.ResumeAsync(call).AsTask()));
+        _loop.Post(() => started.SetResult(start(call)));
         return started.Task.Unwrap();
     }
 

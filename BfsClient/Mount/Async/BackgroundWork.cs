@@ -49,22 +49,16 @@ internal sealed class BackgroundWork(Action<Exception, ulong>? failed = null)
         }
     }
 
-    private sealed class Watcher
+    private sealed class Watcher(BackgroundWork owner)
     {
-        private readonly BackgroundWork _owner;
-        private readonly Action _done;
+        private Action? _done;
         private ValueTaskAwaiter _awaiter;
         private ulong _tag;
-
-        public Watcher(BackgroundWork owner)
-        {
-            _owner = owner;
-            _done = Done;
-        }
 
         public void Watch(ValueTaskAwaiter awaiter, ulong tag)
         {
             (_awaiter, _tag) = (awaiter, tag);
+            _done ??= Done;
             awaiter.UnsafeOnCompleted(_done);
         }
 
@@ -72,9 +66,9 @@ internal sealed class BackgroundWork(Action<Exception, ulong>? failed = null)
         {
             ValueTaskAwaiter awaiter = _awaiter;
             _awaiter = default;
-            _owner.Count--;
-            _owner._pool.Push(this);
-            _owner.End(awaiter, _tag);
+            owner.Count--;
+            owner._pool.Push(this);
+            owner.End(awaiter, _tag);
         }
     }
 }

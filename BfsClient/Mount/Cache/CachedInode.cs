@@ -301,7 +301,6 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <param name="isLeased">The lease covers them.</param>
     public void EndMutation(long mutation, FileAttributes? attributes, bool isLeased = true)
     {
-        LastMutation = mutation;
         Result result = _result!;
         result.Stamp = result.Stamp.ForReply(isLeased);
         if (attributes is not { } cached)
@@ -312,18 +311,15 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         {
             result.Newest = cached;
         }
-        EndOne();
+        EndOne(mutation);
     }
 
     /// <summary>A local mutation was refused before it changed anything.</summary>
-    public void EndUnchanged(long mutation)
+    public void EndUnchanged(long mutation) => EndOne(mutation);
+
+    private void EndOne(long mutation)
     {
         LastMutation = mutation;
-        EndOne();
-    }
-
-    private void EndOne()
-    {
         if (--MutationsInFlight > 0)
         {
             return;

@@ -1,7 +1,6 @@
 using System.Runtime.Versioning;
 using System.Security.Principal;
 using BfsClient.Mount.Async;
-using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;

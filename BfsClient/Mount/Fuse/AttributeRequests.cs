@@ -29,7 +29,8 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
             requests.ReplyStruct(request, new FuseAttrOut { Attr = encoder.AttrOf(attributes) with { Nlink = links } });
             return default;
         }
-        return ReplyAttributesAsync(request, files.GetAttrAsync(request.Caller, request.Node), isForData);
+        return ReplyAttributesAsync(request, files.GetAttrAsync(request.Caller, request.Node),
+            SetAttrMask.None, isForData);
     }
 
     /// <summary>Adds the birth time. The kernel sends it only if a program wants that.</summary>
@@ -77,16 +78,16 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
         // Truncating through a descriptor needs no permission but what it was opened with.
         const FuseAttrValid truncatesOpen = FuseAttrValid.FileHandle | FuseAttrValid.Size;
         OpenFile? open = (set.Valid & truncatesOpen) == truncatesOpen ? handles.Find(set.FileHandle) : null;
-        SetAttrMask mask = request.Sets = MaskOf(set.Valid);
-        if ((mask & SetAttrMask.Mode) != 0)
+        SetAttrMask sets = MaskOf(set.Valid);
+        if ((sets & SetAttrMask.Mode) != 0)
         {
             copyUps.NoteMetadataSet(request.Node);
         }
-        mask |= PrivilegesFor(request, mask, isOpen: open is not null);
-        AttributeChange change = new(mask, set.Mode & FuseConstants.PermissionBits, set.Uid, set.Gid, set.Size,
+        SetAttrMask mask = sets | PrivilegesFor(request, sets, isOpen: open is not null);
+        AttributeChange change = new(mask, set.Mode & ModeBits.Permissions, set.Uid, set.Gid, set.Size,
             Nanos(set.Atime, set.AtimeNanos), Nanos(set.Mtime, set.MtimeNanos));
         return WouldLosePrivileges(request, change) ? requests.Refuse(request, Errno.EPERM)
-            : ReplyAttributesAsync(request, files.SetAttrAsync(request.Caller, request.Node, change, open));
+            : ReplyAttributesAsync(request, files.SetAttrAsync(request.Caller, request.Node, change, open), sets);
     }
 
     public ValueTask Access(FuseRequest request, ref FuseReader reader)
@@ -151,10 +152,11 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
                 && (change.Mode & ModeBits.SetGid) != 0 && kernel.Rights.LastOf(request.Node.Packed) is { } file
                 && !files.IsInGroup(request.Caller, file.Gid)));
 
+    /// <param name="sets">Of a SETATTR: the fields that it sets.</param>
     /// <param name="isForData">A read or seek must have the size and mtime applied, and shows no link count.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplyAttributesAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending,
-        bool isForData = false)
+        SetAttrMask sets, bool isForData = false)
     {
         Outcome<FileAttributes> outcome = paths.OrAsFound(request, await pending);
         if (outcome.Failed)
@@ -176,7 +178,7 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
         {
             if (!request.Abandoned)
             {
-                kernel.Rights.Set(request.Node.Packed, request.Sets);
+                kernel.Rights.Set(request.Node.Packed, sets);
             }
             kernel.SizeRaised(request.Node.Packed, request.Abandoned ? 0 : outcome.Value.SizeBytes);
         }

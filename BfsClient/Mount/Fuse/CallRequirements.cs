@@ -21,14 +21,13 @@ internal readonly record struct Requirement(FileAttributes File, uint Access, bo
     /// <summary>As generic_permission.</summary>
     public static Requirement ToAccess(in FileAttributes file, uint access)
     {
-        const uint anyExecute = 0x49;
-        bool isDirectory = FileRights.Of(file).IsDirectory;
+        bool isDirectory = FileTypes.IsDirectory(file);
         bool onlyReads = isDirectory ? (access & AccessMask.Write) == 0 : access == AccessMask.Read;
         if (onlyReads)
         {
             return new(file, access, PassesOwner: false, Capabilities.DacOverride | Capabilities.DacReadSearch);
         }
-        bool mayOverride = isDirectory || (access & AccessMask.Execute) == 0 || (file.Mode & anyExecute) != 0;
+        bool mayOverride = isDirectory || (access & AccessMask.Execute) == 0 || (file.Mode & ModeBits.AnyExecute) != 0;
         return new(file, access, PassesOwner: false, mayOverride ? Capabilities.DacOverride : Capabilities.None);
     }
 }
@@ -36,7 +35,6 @@ internal readonly record struct Requirement(FileAttributes File, uint Access, bo
 /// <summary>Lists the permission checks of one call, from the current attributes of its files.</summary>
 internal sealed class CallRequirements(FileOperations files, FuseRequest request)
 {
-    private const uint Sticky = 0x200;
     private const uint ToChangeNames = AccessMask.Write | AccessMask.Execute;
 
     private readonly List<Requirement> _all = [];
@@ -82,7 +80,7 @@ internal sealed class CallRequirements(FileOperations files, FuseRequest request
     private async ValueTask<bool> AddRemovalAsync(FileAttributes directory, byte[] name, bool changesParent)
     {
         _all.Add(Requirement.ToAccess(directory, ToChangeNames));
-        bool isSticky = (directory.Mode & Sticky) != 0 && directory.Uid != request.Caller.Uid;
+        bool isSticky = (directory.Mode & ModeBits.Sticky) != 0 && directory.Uid != request.Caller.Uid;
         if (!isSticky && !changesParent)
         {
             return true;
@@ -102,7 +100,7 @@ internal sealed class CallRequirements(FileOperations files, FuseRequest request
         {
             _all.Add(Requirement.ToOwn(found.Value) with { Entry = (directory.Handle, name) });
         }
-        if (changesParent && FileRights.Of(found.Value).IsDirectory)
+        if (changesParent && FileTypes.IsDirectory(found.Value))
         {
             _all.Add(Requirement.ToAccess(found.Value, AccessMask.Write) with { Entry = (directory.Handle, name) });
         }
@@ -121,8 +119,7 @@ internal sealed class CallRequirements(FileOperations files, FuseRequest request
     private (FileHandle Target, bool Exchanges, byte[] Name, byte[] NewName) ReadRename()
     {
         FuseReader reader = new(request.Arguments);
-        FuseRename2In rename = request.Opcode == FuseOpcode.Rename2 ? reader.Take<FuseRename2In>()
-            : new FuseRename2In { NewDirectory = reader.Take<FuseRenameIn>().NewDirectory };
+        FuseRename2In rename = NameRequests.TakeRename(request.Opcode, ref reader);
         return (FileHandle.Unpack(rename.NewDirectory), (rename.Flags & (uint)RenameFlags.Exchange) != 0,
             reader.Name().ToArray(), reader.Name().ToArray());
     }
@@ -183,7 +180,7 @@ internal sealed class CallRequirements(FileOperations files, FuseRequest request
             _ when name.SequenceEqual("security.capability"u8) => Requirement.ToHave(file, Capabilities.Setfcap),
             _ => Requirement.ToHave(file, Capabilities.SysAdmin),
         });
-        if (isUsers && !reads && FileRights.Of(file).IsDirectory && (file.Mode & Sticky) != 0)
+        if (isUsers && !reads && FileTypes.IsDirectory(file) && (file.Mode & ModeBits.Sticky) != 0)
         {
             _all.Add(Requirement.ToOwn(file));
         }

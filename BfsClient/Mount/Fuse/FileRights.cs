@@ -7,8 +7,6 @@ internal readonly record struct FileRights(uint Mode, uint Uid, uint Gid, bool H
 {
     private const uint GroupRights = 0x38;
 
-    public bool IsDirectory => (Mode & ModeBits.TypeMask) == ModeBits.Directory;
-
     /// <summary>Without setuid and setgid, which a write clears.</summary>
     public static FileRights Of(in FileAttributes file) => new(file.Mode & ~(ModeBits.SetUid | ModeBits.SetGid),
         file.Uid, file.Gid, (file.Flags & AttributeFlags.HasAccessList) != 0);

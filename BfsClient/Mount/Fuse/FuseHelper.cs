@@ -34,7 +34,7 @@ internal static unsafe class FuseHelper
         }
         // Only the helper's end survives exec.
         _ = Native.Fcntl(ends[0], Native.SetDescriptorFlags, Native.DescriptorCloseOnExec);
-        Process? helper = Start(["-o", options, "--", mountPoint], ends[1], out error);
+        using Process? helper = Start(["-o", options, "--", mountPoint], ends[1], out error);
         _ = Native.Close(ends[1]);
         int descriptor = helper is null ? -1 : Receive(ends[0]);
         _ = Native.Close(ends[0]);
@@ -42,7 +42,6 @@ internal static unsafe class FuseHelper
         {
             string said = helper.StandardError.ReadToEnd().Trim();
             helper.WaitForExit();
-            helper.Dispose();
             string hint =
                 said.Contains(FuseMount.Device, StringComparison.Ordinal) ? "; bfs doctor says what to do" : "";
             string failure = said.Length == 0 ? $"{Program} gave no descriptor" : said + hint;
@@ -53,17 +52,15 @@ internal static unsafe class FuseHelper
 
     public static bool Unmount(string mountPoint, bool lazy, out string error)
     {
-        Process? helper = Start(lazy ? ["-u", "-z", "--", mountPoint] : ["-u", "--", mountPoint], -1, out error);
+        string[] arguments = lazy ? ["-u", "-z", "--", mountPoint] : ["-u", "--", mountPoint];
+        using Process? helper = Start(arguments, -1, out error);
         if (helper is null)
         {
             return false;
         }
-        using (helper)
-        {
-            error = helper.StandardError.ReadToEnd().Trim();
-            helper.WaitForExit();
-            return helper.ExitCode == 0;
-        }
+        error = helper.StandardError.ReadToEnd().Trim();
+        helper.WaitForExit();
+        return helper.ExitCode == 0;
     }
 
     private static Process? Start(string[] arguments, int socket, out string error)

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 namespace BfsClient.Mount.Fuse;
 
 // The kernel's side of the FUSE protocol: operation codes, flags and structures of linux/fuse.h, version 7.39. Every
-// size and offset is frozen by a test.
+// size and offset is frozen by a test. The structures have C#'s default layout, which is sequential, as in C.
 
 /// <summary>The kernel's requests (enum fuse_opcode). Other codes get ENOSYS.</summary>
 internal enum FuseOpcode : uint
@@ -116,8 +116,6 @@ internal static class FuseConstants
     /// <summary>The newest minor version whose meaning this code knows.</summary>
     public const uint Minor = 39;
 
-    public const uint PermissionBits = 0xFFF;
-
     public const ulong RootId = 1;
 
     public const uint GetAttrHasHandle = 1 << 0;
@@ -149,7 +147,6 @@ internal static class FuseConstants
     public static int Align8(int length) => (length + 7) & ~7;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseInHeader
 {
     public uint Length;
@@ -163,7 +160,6 @@ internal struct FuseInHeader
     public ushort Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseOutHeader
 {
     public uint Length;
@@ -171,7 +167,6 @@ internal struct FuseOutHeader
     public ulong Unique;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseAttr
 {
     public ulong Inode;
@@ -192,7 +187,6 @@ internal struct FuseAttr
     public uint Flags;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseEntryOut
 {
     public ulong NodeId;
@@ -204,7 +198,6 @@ internal struct FuseEntryOut
     public FuseAttr Attr;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseAttrOut
 {
     public ulong AttrValid;
@@ -214,7 +207,6 @@ internal struct FuseAttrOut
 }
 
 /// <summary>fuse_statx_in.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseStatxIn
 {
     public FuseGetAttrIn Get;
@@ -223,7 +215,6 @@ internal struct FuseStatxIn
 }
 
 /// <summary>fuse_sx_time.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseTime
 {
     public ulong Seconds;
@@ -259,21 +250,18 @@ internal struct FuseStatxOut
     public uint RdevMinor;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseForgetOne
 {
     public ulong NodeId;
     public ulong Lookups;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseBatchForgetIn
 {
     public uint Count;
     public uint Dummy;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseGetAttrIn
 {
     public uint Flags;
@@ -281,7 +269,6 @@ internal struct FuseGetAttrIn
     public ulong FileHandle;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseSetAttrIn
 {
     public FuseAttrValid Valid;
@@ -302,7 +289,6 @@ internal struct FuseSetAttrIn
     public uint Unused5;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseMknodIn
 {
     public uint Mode;
@@ -311,20 +297,17 @@ internal struct FuseMknodIn
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseMkdirIn
 {
     public uint Mode;
     public uint Umask;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseRenameIn
 {
     public ulong NewDirectory;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseRename2In
 {
     public ulong NewDirectory;
@@ -332,20 +315,17 @@ internal struct FuseRename2In
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseLinkIn
 {
     public ulong OldNodeId;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseOpenIn
 {
     public uint Flags;
     public uint OpenFlags;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseCreateIn
 {
     public uint Flags;
@@ -354,7 +334,6 @@ internal struct FuseCreateIn
     public uint OpenFlags;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseOpenOut
 {
     public ulong FileHandle;
@@ -362,7 +341,6 @@ internal struct FuseOpenOut
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseReleaseIn
 {
     public ulong FileHandle;
@@ -371,7 +349,6 @@ internal struct FuseReleaseIn
     public ulong LockOwner;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseFlushIn
 {
     public ulong FileHandle;
@@ -380,7 +357,6 @@ internal struct FuseFlushIn
     public ulong LockOwner;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseReadIn
 {
     public ulong FileHandle;
@@ -392,7 +368,6 @@ internal struct FuseReadIn
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseWriteIn
 {
     public ulong FileHandle;
@@ -404,14 +379,12 @@ internal struct FuseWriteIn
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseWriteOut
 {
     public uint Size;
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseStatfsOut
 {
     public ulong Blocks;
@@ -428,7 +401,6 @@ internal struct FuseStatfsOut
     public ulong Spare2;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseFallocateIn
 {
     public ulong FileHandle;
@@ -438,7 +410,6 @@ internal struct FuseFallocateIn
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseLseekIn
 {
     public ulong FileHandle;
@@ -447,14 +418,12 @@ internal struct FuseLseekIn
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseLseekOut
 {
     public ulong Offset;
 }
 
 /// <summary>Precedes the ioctl's input.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseIoctlIn
 {
     public ulong FileHandle;
@@ -466,7 +435,6 @@ internal struct FuseIoctlIn
 }
 
 /// <summary>Precedes the ioctl's output.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseIoctlOut
 {
     public int Result;
@@ -476,7 +444,6 @@ internal struct FuseIoctlOut
 }
 
 /// <summary>The request's node is the source.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseCopyFileRangeIn
 {
     public ulong SourceHandle;
@@ -488,7 +455,6 @@ internal struct FuseCopyFileRangeIn
     public ulong Flags;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseFsyncIn
 {
     public ulong FileHandle;
@@ -497,7 +463,6 @@ internal struct FuseFsyncIn
 }
 
 /// <summary>Before the name and the value.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseSetXattrIn
 {
     public uint Size;
@@ -507,7 +472,6 @@ internal struct FuseSetXattrIn
 /// <summary>
 /// For FUSE_GETXATTR and FUSE_LISTXATTR: the buffer's size. If it is zero, the reply is the size needed.
 /// </summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseGetXattr
 {
     public uint Size;
@@ -515,7 +479,6 @@ internal struct FuseGetXattr
 }
 
 /// <summary>Also the reply to FUSE_GETLK.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseFileLock
 {
     public ulong Start;
@@ -524,7 +487,6 @@ internal struct FuseFileLock
     public uint Pid;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseLockIn
 {
     public ulong FileHandle;
@@ -534,7 +496,6 @@ internal struct FuseLockIn
     public uint Padding;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseAccessIn
 {
     public uint Mask;
@@ -542,7 +503,6 @@ internal struct FuseAccessIn
 }
 
 /// <summary>The part of fuse_init_in that every kernel of version 7 sends; flags2 follows in newer ones.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseInitIn
 {
     public uint Major;
@@ -551,7 +511,6 @@ internal struct FuseInitIn
     public uint Flags;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseInitOut
 {
     public uint Major;
@@ -575,14 +534,12 @@ internal struct FuseInitOut
     public uint Unused6;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseInterruptIn
 {
     public ulong Unique;
 }
 
 /// <summary>Before the name of an entry in a listing; FUSE_READDIRPLUS has a fuse_entry_out before it.</summary>
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseDirent
 {
     public ulong Inode;
@@ -591,7 +548,6 @@ internal struct FuseDirent
     public uint Type;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseNotifyInvalidateInodeOut
 {
     public ulong NodeId;
@@ -599,7 +555,6 @@ internal struct FuseNotifyInvalidateInodeOut
     public long Length;
 }
 
-[StructLayout(LayoutKind.Sequential)]
 internal struct FuseNotifyStoreOut
 {
     public ulong NodeId;

@@ -21,15 +21,8 @@ internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
     public T Take<T>()
         where T : unmanaged
     {
-        if (_rest.Length < Unsafe.SizeOf<T>())
-        {
-            Error = Errno.EINVAL;
-            _rest = default;
-            return default;
-        }
-        T value = MemoryMarshal.Read<T>(_rest);
-        _rest = _rest[Unsafe.SizeOf<T>()..];
-        return value;
+        ReadOnlySpan<byte> value = Bytes((uint)Unsafe.SizeOf<T>());
+        return value.IsEmpty ? default : MemoryMarshal.Read<T>(value);
     }
 
     /// <summary>A name and the zero byte that ends it.</summary>
@@ -68,6 +61,7 @@ internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
         if (count > (uint)_rest.Length)
         {
             Error = Errno.EINVAL;
+            _rest = default;
             return default;
         }
         ReadOnlySpan<byte> taken = _rest[..(int)count];

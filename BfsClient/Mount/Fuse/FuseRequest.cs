@@ -27,9 +27,6 @@ internal sealed class FuseRequest : CallToken
     /// <summary>The bytes after the header, if the request may be retried.</summary>
     public ReadOnlySpan<byte> Arguments => _arguments.AsSpan(0, _argumentBytes);
 
-    /// <summary>Of a SETATTR: the fields that it sets.</summary>
-    public SetAttrMask Sets { get; set; }
-
     /// <summary>The kernel may have failed to report a signal for its caller.</summary>
     public bool MayBeSignalled { get; set; }
 

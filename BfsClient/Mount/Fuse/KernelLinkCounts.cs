@@ -1,5 +1,4 @@
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
@@ -29,7 +28,7 @@ internal sealed class KernelLinkCounts
     {
         ulong node = file.Handle.Packed;
         Sent sent = new(file.Nlink, file.Mode, FileRights.Of(file), file.SizeBytes);
-        if (file.Nlink > 1 && !sent.Rights.IsDirectory)
+        if (file.Nlink > 1 && !FileTypes.IsDirectory(file))
         {
             _files[node] = sent;
         }

@@ -27,24 +27,17 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         {
             return;
         }
-        await TakeTurnAsync(file.Handle);
-        try
+        using Turn turn = await TakeTurnAsync(file.Handle);
+        FileAttributes newest = file.Inode.Cached.Newest(current.Value);
+        file.Inode.Cached.RevalidateIfInexact(newest);
+        if (current.Failed)
         {
-            FileAttributes newest = file.Inode.Cached.Newest(current.Value);
-            file.Inode.Cached.RevalidateIfInexact(newest);
-            if (current.Failed)
-            {
-                await InvalidateAsync(file.Handle, minSize: 0);
-            }
-            else if (!view.IsCurrent(newest))
-            {
-                await InvalidateAsync(file.Handle, newest.SizeBytes);
-                view.Invalidated(newest);
-            }
+            await InvalidateAsync(file.Handle, minSize: 0);
         }
-        finally
+        else if (!view.IsCurrent(newest))
         {
-            EndTurn(file.Handle);
+            await InvalidateAsync(file.Handle, newest.SizeBytes);
+            view.Invalidated(newest);
         }
     }
 
@@ -61,15 +54,8 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     /// <summary>Invalidation is also the only way to make the kernel write dirty pages.</summary>
     public async ValueTask DropAsync(FileHandle file)
     {
-        await TakeTurnAsync(file);
-        try
-        {
-            await InvalidateAsync(file, minSize: 0);
-        }
-        finally
-        {
-            EndTurn(file);
-        }
+        using Turn turn = await TakeTurnAsync(file);
+        await InvalidateAsync(file, minSize: 0);
     }
 
     /// <summary>A request through a file shows that its open has returned, and dropped the pages if told to.</summary>
@@ -112,21 +98,14 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
 
     private async ValueTask ExtendInTurnAsync(OpenFile file)
     {
-        await TakeTurnAsync(file.Handle);
-        try
+        using Turn turn = await TakeTurnAsync(file.Handle);
+        file.RefreshAttributes();
+        file.Inode.Cached.RevalidateIfInexact(file.Attributes);
+        if (MayEndEarlier(file))
         {
-            file.RefreshAttributes();
-            file.Inode.Cached.RevalidateIfInexact(file.Attributes);
-            if (MayEndEarlier(file))
-            {
-                FileAttributes attributes = file.Attributes;
-                await InvalidateAsync(file.Handle, attributes.SizeBytes);
-                view.Invalidated(attributes);
-            }
-        }
-        finally
-        {
-            EndTurn(file.Handle);
+            FileAttributes attributes = file.Attributes;
+            await InvalidateAsync(file.Handle, attributes.SizeBytes);
+            view.Invalidated(attributes);
         }
     }
 
@@ -140,7 +119,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     /// Also waits for reads in progress, which hold page locks. Waiting for those in the kernel cannot be interrupted:
     /// a relay that is killed meanwhile would never exit, and its mount would hang.
     /// </summary>
-    private async ValueTask TakeTurnAsync(FileHandle file)
+    private async ValueTask<Turn> TakeTurnAsync(FileHandle file)
     {
         while (_turns.TryGetValue(file.Packed, out Latch? earlier))
         {
@@ -153,11 +132,15 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
             _awaitingRead.Add(file.Packed, signal);
             await signal.Task;
         }
+        return new Turn(this, file);
     }
 
-    private void EndTurn(FileHandle file)
+    private readonly struct Turn(KernelPages pages, FileHandle file) : IDisposable
     {
-        _turns.Remove(file.Packed, out Latch? turn);
-        turn!.Set();
+        public void Dispose()
+        {
+            pages._turns.Remove(file.Packed, out Latch? ended);
+            ended!.Set();
+        }
     }
 }

@@ -13,17 +13,6 @@ internal sealed class KernelRights
 {
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
-    /// <summary>The fields of which the kernel was sent different values.</summary>
-    [Flags]
-    private enum Ambiguous : byte
-    {
-        None = 0,
-        Mode = 1,
-        Uid = 2,
-        Gid = 4,
-        AccessList = 8,
-    }
-
     /// <summary>The kernel is sent these attributes.</summary>
     /// <param name="lookups">The increase of its lookup count.</param>
     public void NoteSent(in FileAttributes attributes, ulong lookups = 0)
@@ -43,19 +32,7 @@ internal sealed class KernelRights
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
-            if ((mask & SetAttrMask.Mode) != 0)
-            {
-                entry.Ambiguous &= ~Ambiguous.Mode;
-            }
-            if ((mask & SetAttrMask.Uid) != 0)
-            {
-                entry.Ambiguous &= ~Ambiguous.Uid;
-            }
-            if ((mask & SetAttrMask.Gid) != 0)
-            {
-                entry.Ambiguous &= ~Ambiguous.Gid;
-            }
-            _entries[node] = entry;
+            _entries[node] = entry with { Ambiguous = entry.Ambiguous & ~mask };
         }
         if ((mask & SetAttrMask.Mode) != 0)
         {
@@ -70,7 +47,7 @@ internal sealed class KernelRights
         {
             if (entry.List is not null && !list.SequenceEqual(entry.List))
             {
-                entry.Ambiguous |= Ambiguous.AccessList;
+                entry.IsListAmbiguous = true;
             }
             entry.List ??= list.ToArray();
             _entries[node] = entry;
@@ -82,7 +59,7 @@ internal sealed class KernelRights
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
-            _entries[node] = entry with { List = null, Ambiguous = entry.Ambiguous & ~Ambiguous.AccessList };
+            _entries[node] = entry with { List = null, IsListAmbiguous = false };
         }
     }
 
@@ -99,22 +76,24 @@ internal sealed class KernelRights
     public FileRights? LastOf(ulong node) => _entries.TryGetValue(node, out Entry entry) ? entry.Last : null;
 
     /// <summary>Whether the kernel certainly has this owner and group.</summary>
-    public bool HasOwner(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid);
+    public bool HasOwner(in FileAttributes file) => Has(file, SetAttrMask.Uid | SetAttrMask.Gid);
 
     /// <summary>Whether it certainly has this owner, group and mode.</summary>
-    public bool HasMode(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid | Ambiguous.Mode);
+    public bool HasMode(in FileAttributes file) => Has(file, SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Mode);
 
     /// <summary>Whether it has this ACL or none cached, in which case no check of its has needed one.</summary>
     public bool HasAcl(ulong node, ReadOnlySpan<byte> list) => _entries.TryGetValue(node, out Entry entry)
-        && (entry.Ambiguous & Ambiguous.AccessList) == 0 && (entry.List is null || list.SequenceEqual(entry.List));
+        && !entry.IsListAmbiguous && (entry.List is null || list.SequenceEqual(entry.List));
 
-    private bool Has(in FileAttributes file, Ambiguous fields) =>
+    private bool Has(in FileAttributes file, SetAttrMask fields) =>
         _entries.TryGetValue(file.Handle.Packed, out Entry entry)
         && ((entry.Ambiguous | Differences(entry.Last, FileRights.Of(file))) & fields) == 0;
 
-    private static Ambiguous Differences(FileRights a, FileRights b) => (a.Mode != b.Mode ? Ambiguous.Mode : 0)
-        | (a.Uid != b.Uid ? Ambiguous.Uid : 0) | (a.Gid != b.Gid ? Ambiguous.Gid : 0);
+    private static SetAttrMask Differences(FileRights a, FileRights b) => (a.Mode != b.Mode ? SetAttrMask.Mode : 0)
+        | (a.Uid != b.Uid ? SetAttrMask.Uid : 0) | (a.Gid != b.Gid ? SetAttrMask.Gid : 0);
 
     /// <param name="List">The first ACL that it was given since it dropped its last; null if none.</param>
-    private record struct Entry(FileRights Last, ulong Lookups, byte[]? List, Ambiguous Ambiguous);
+    /// <param name="Ambiguous">The fields of which it was sent different values.</param>
+    private record struct Entry(FileRights Last, ulong Lookups, byte[]? List, SetAttrMask Ambiguous,
+        bool IsListAmbiguous);
 }

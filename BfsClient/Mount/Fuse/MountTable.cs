@@ -45,10 +45,6 @@ internal static class MountTable
     /// <summary>Blanks and the like are written as a backslash and three octal digits.</summary>
     private static string Unescape(string path)
     {
-        if (!path.Contains('\\', StringComparison.Ordinal))
-        {
-            return path;
-        }
         byte[] bytes = Encoding.UTF8.GetBytes(path);
         int length = 0;
         for (int i = 0; i < bytes.Length; i++, length++)

@@ -25,7 +25,8 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
             return default;
         }
         // Export support: "." is a node that the kernel has evicted, and that need not be a directory.
-        return name.SequenceEqual("."u8) ? ReplyEntryAsync(request, files.GetAttrAsync(request.Caller, request.Node))
+        return name.SequenceEqual("."u8)
+            ? ReplyNamedAsync(request, name.ToArray(), stamp: 0, files.GetAttrAsync(request.Caller, request.Node))
             : LookUpAsync(request, name.ToArray());
     }
 
@@ -52,7 +53,7 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         ReadOnlySpan<byte> name = reader.FileName();
         ReadOnlySpan<byte> target = reader.Name();
         return !reader.Ok ? default
-            : ReplyCreatedAsync(request, name.ToArray(), files.Cache.LeaseStampOf(request.Node),
+            : ReplyNamedAsync(request, name.ToArray(), files.Cache.LeaseStampOf(request.Node),
                 files.SymlinkAsync(request.Caller, request.Node, name, target));
     }
 
@@ -61,7 +62,7 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         FuseMknodIn mknod = reader.Take<FuseMknodIn>();
         ReadOnlySpan<byte> name = reader.FileName();
         return !reader.Ok ? default
-            : ReplyCreatedAsync(request, name.ToArray(), files.Cache.LeaseStampOf(request.Node),
+            : ReplyNamedAsync(request, name.ToArray(), files.Cache.LeaseStampOf(request.Node),
                 files.MknodAsync(request.Caller, request.Node, name, Masked(mknod.Mode, mknod.Umask), mknod.Rdev));
     }
 
@@ -70,9 +71,9 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         FuseMkdirIn mkdir = reader.Take<FuseMkdirIn>();
         ReadOnlySpan<byte> name = reader.FileName();
         return !reader.Ok ? default
-            : ReplyCreatedAsync(request, name.ToArray(), files.Cache.LeaseStampOf(request.Node),
+            : ReplyNamedAsync(request, name.ToArray(), files.Cache.LeaseStampOf(request.Node),
                 files.MkdirAsync(request.Caller, request.Node, name,
-                    Masked(mkdir.Mode & FuseConstants.PermissionBits, mkdir.Umask)));
+                    Masked(mkdir.Mode & ModeBits.Permissions, mkdir.Umask)));
     }
 
     public ValueTask Unlink(FuseRequest request, ref FuseReader reader)
@@ -103,24 +104,21 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
             : requests.ReplyStatusAsync(request, files.RmdirAsync(request.Caller, request.Node, name));
     }
 
-    public ValueTask Rename(FuseRequest request, ref FuseReader reader) =>
-        RenameTo(request, reader.Take<FuseRenameIn>().NewDirectory, 0, ref reader);
+    /// <summary>The arguments before the names. RENAME is RENAME2 without flags.</summary>
+    public static FuseRename2In TakeRename(FuseOpcode opcode, ref FuseReader reader) =>
+        opcode == FuseOpcode.Rename2 ? reader.Take<FuseRename2In>()
+            : new FuseRename2In { NewDirectory = reader.Take<FuseRenameIn>().NewDirectory };
 
-    public ValueTask Rename2(FuseRequest request, ref FuseReader reader)
+    public ValueTask Rename(FuseRequest request, ref FuseReader reader)
     {
-        FuseRename2In rename = reader.Take<FuseRename2In>();
-        return RenameTo(request, rename.NewDirectory, rename.Flags, ref reader);
-    }
-
-    private ValueTask RenameTo(FuseRequest request, ulong newDirectory, uint flags, ref FuseReader reader)
-    {
+        FuseRename2In rename = TakeRename(request.Opcode, ref reader);
         ReadOnlySpan<byte> name = reader.FileName();
         ReadOnlySpan<byte> newName = reader.FileName();
         const RenameFlags known = RenameFlags.NoReplace | RenameFlags.Exchange | RenameFlags.Whiteout;
-        reader.Require((flags & ~(uint)known) == 0, Errno.EINVAL);
+        reader.Require((rename.Flags & ~(uint)known) == 0, Errno.EINVAL);
         return !reader.Ok ? default
-            : requests.ReplyStatusAsync(request, RenameAsync(request, name.ToArray(), FileHandle.Unpack(newDirectory),
-                newName.ToArray(), (RenameFlags)flags));
+            : requests.ReplyStatusAsync(request, RenameAsync(request, name.ToArray(),
+                FileHandle.Unpack(rename.NewDirectory), newName.ToArray(), (RenameFlags)rename.Flags));
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -168,16 +166,9 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         buffers.Return(buffer);
     }
 
+    /// <param name="stamp">The directory's lease stamp before the name was created; unused for ".".</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReplyEntryAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending)
-    {
-        Outcome<FileAttributes> found = await pending;
-        requests.ReplyStruct(request, found.Failed ? default : encoder.EntryOf(found.Value), found.Error);
-    }
-
-    /// <param name="stamp">The directory's lease stamp before the name was created.</param>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReplyCreatedAsync(FuseRequest request, byte[] name, long stamp,
+    private async ValueTask ReplyNamedAsync(FuseRequest request, byte[] name, long stamp,
         ValueTask<Outcome<FileAttributes>> pending) => ReplyNamed(request, name, stamp, await pending);
 
     private void ReplyNamed(FuseRequest request, byte[] name, long stamp, in Outcome<FileAttributes> named)

@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using BfsClient.Mount.Async;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsClient.Mount.Fuse;

@@ -140,15 +140,12 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
     private async ValueTask ReplyOpenAsync(FuseRequest request, ValueTask<Outcome<OpenFile>> pending)
     {
         Outcome<OpenFile> outcome = await pending;
-        if (outcome.Failed)
+        if (!outcome.Failed)
         {
-            requests.ReplyError(request, outcome.Error);
-            return;
+            await pages.ExtendAsync(outcome.Value);
         }
-        await pages.ExtendAsync(outcome.Value);
-        if (request.Abandoned)
+        if (EndIfFailedOrAbandoned(request, outcome))
         {
-            Abandon(request, outcome.Value);
             return;
         }
         if (outcome.Value.WasRemoved && !paths.Retries.Reached(request.Caller.Pid, request.Node.Packed))
@@ -165,15 +162,7 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
     private async ValueTask ReplyOpenDirAsync(FuseRequest request, ValueTask<Outcome<OpenFile>> pending)
     {
         Outcome<OpenFile> outcome = await pending;
-        if (outcome.Failed)
-        {
-            requests.ReplyError(request, outcome.Error);
-        }
-        else if (request.Abandoned)
-        {
-            Abandon(request, outcome.Value);
-        }
-        else
+        if (!EndIfFailedOrAbandoned(request, outcome))
         {
             paths.Retries.End(request.Caller.Pid);
             requests.ReplyStruct(request, new FuseOpenOut { FileHandle = handles.Add(outcome.Value) });
@@ -184,14 +173,8 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
     private async ValueTask ReplyCreateAsync(FuseRequest request, ValueTask<Outcome<OpenFile>> pending)
     {
         Outcome<OpenFile> outcome = await pending;
-        if (outcome.Failed)
+        if (EndIfFailedOrAbandoned(request, outcome))
         {
-            requests.ReplyError(request, outcome.Error);
-            return;
-        }
-        if (request.Abandoned)
-        {
-            Abandon(request, outcome.Value);
             return;
         }
         // Without extended attributes there is no overlay, and the kernel does not ask for capabilities.
@@ -206,13 +189,21 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
     }
 
     private static uint ModeOf(in FuseCreateIn create) =>
-        NameRequests.Masked(create.Mode & FuseConstants.PermissionBits, create.Umask);
+        NameRequests.Masked(create.Mode & ModeBits.Permissions, create.Umask);
 
-    /// <summary>The kernel never releases a file whose open it has abandoned.</summary>
-    private void Abandon(FuseRequest request, OpenFile file)
+    private bool EndIfFailedOrAbandoned(FuseRequest request, Outcome<OpenFile> opened)
     {
-        files.Release(file);
-        requests.Reply(request, Errno.Ok, default);
+        if (!opened.Failed && !request.Abandoned)
+        {
+            return false;
+        }
+        if (!opened.Failed)
+        {
+            // The kernel never releases a file whose open it has abandoned.
+            files.Release(opened.Value);
+        }
+        requests.Reply(request, opened.Error, default);
+        return true;
     }
 
     private FuseOpenOut OpenOutOf(OpenFile file)

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
@@ -28,7 +26,7 @@ internal static class UnmountWatch
         })
         {
             IsBackground = true,
-            Name = string.Create(CultureInfo.InvariantCulture, $"unmount watch {entry.Device}"),
+            Name = $"unmount watch {entry.Device}",
         };
         thread.Start();
     }

@@ -1,5 +1,3 @@
-using BfsCore.FileProtocol;
-
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>The time of a mutation.</summary>

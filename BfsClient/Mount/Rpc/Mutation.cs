@@ -26,7 +26,7 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     public virtual bool IsBulk => false;
 
     /// <summary>How it is sent, unless it goes in a batch.</summary>
-    public Delivery Delivery { get; set; }
+    public Delivery Delivery { get; init; }
 
     /// <summary>It has succeeded as a durable request, and all earlier mutations are durable with it.</summary>
     public bool IsDurable { get; set; }

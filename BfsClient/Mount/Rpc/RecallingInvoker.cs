@@ -27,7 +27,7 @@ internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func
 
     private readonly byte[] _recallDrive = [.. self.Encode(FileOp.Recall), DelegationWire.Selective];
     private readonly byte[] _recallAll = self.Encode(FileOp.Recall);
-    private readonly List<Signal> _waiting = [];
+    private Latch? _driveRecalled;
     private int _retrying;
 
     public bool IsRecalling => _retrying > 0;
@@ -87,20 +87,16 @@ internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func
     /// <summary>Concurrent callers share one recall.</summary>
     private async ValueTask<Errno> RecallDriveAsync(CallToken? call)
     {
-        var signal = Signal.Rent();
-        ValueTask returned = signal.Task;
-        _waiting.Add(signal);
-        if (_waiting.Count > 1)
+        if (_driveRecalled is not null)
         {
-            await returned;
+            await _driveRecalled.WaitAsync();
             return call is { Interrupted: true } ? Errno.EINTR : Errno.Ok;
         }
+        Latch recalled = _driveRecalled = new Latch();
         Errno status = await RecallAsync(_recallDrive);
         // A waiter that resumes may be refused again, and then joins the next recall.
-        Signal[] waiting = [.. _waiting];
-        _waiting.Clear();
-        Array.ForEach(waiting, w => w.Set());
-        await returned;
+        _driveRecalled = null;
+        recalled.Set();
         return status;
     }
 

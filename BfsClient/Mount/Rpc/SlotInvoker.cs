@@ -248,10 +248,10 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
         public bool Busy => Invocation is not null || Abandoned;
     }
 
-    /// <summary>Refers to one use of a pooled invocation.</summary>
+    /// <summary>Refers to one use of a pooled invocation, whose generation grows when that ends.</summary>
     private readonly record struct Ticket(Invocation Invocation, long Generation, long DeadlineMicros)
     {
-        public bool IsCurrent => Invocation.Generation == Generation && !Invocation.Ended;
+        public bool IsCurrent => Invocation.Generation == Generation;
     }
 
     private sealed class Invocation(SlotInvoker owner) : IValueTaskSource<InvokeResult>
@@ -266,7 +266,6 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
         public Task<Digest[]>? Hashing { get; set; }
         public int SlotIndex { get; set; }
         public long Generation { get; private set; }
-        public bool Ended { get; private set; }
 
         public ValueTask<InvokeResult> Begin(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
             CallToken? call, Delivery delivery)
@@ -276,14 +275,12 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
             Kind = readOnly ? RequestKind.ReadOnly : ordered;
             IsUrgent = (delivery & (Delivery.Background | Delivery.Durable)) == 0;
             SlotIndex = -1;
-            Generation++;
-            Ended = false;
             return new ValueTask<InvokeResult>(this, _source.Version);
         }
 
         public void End(InvokeResult result)
         {
-            Ended = true;
+            Generation++;
             (Operation, Body, Call, Hashing) = (default, default, null, null);
             _source.SetResult(result);
         }

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using BfsClient.FileSystem;
 using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 

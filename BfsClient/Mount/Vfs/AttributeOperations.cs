@@ -62,7 +62,7 @@ internal sealed class AttributeOperations(MountStackOptions options, OrderedRpc 
     /// <summary>
     /// Mutates one file and returns its new attributes. A mutation of its data is fenced by its locks.
     /// </summary>
-    public ValueTask<Outcome<FileAttributes>> MutateAsync(Mutation mutation, CallToken? call)
+    public async ValueTask<Outcome<FileAttributes>> MutateAsync(Mutation mutation, CallToken? call)
     {
         OpenInode? reshaped = mutation.Reshapes ? open.Find(mutation.File) : null;
         if (reshaped is { Writes.IsEmpty: false })
@@ -70,10 +70,18 @@ internal sealed class AttributeOperations(MountStackOptions options, OrderedRpc 
             // The replicas may execute these writes and the mutation in any order.
             cache.Data.Invalidate(reshaped.Cached);
         }
-        ValueTask<Errno> done = reshaped is null
-            ? mutator.MutateAsync(mutation, call) : leases.MutateAsync(reshaped, mutation, call);
-        return done.IsCompletedSuccessfully ? new(AttributesOf(mutation, done.Result, call))
-            : AttributesOfAsync(mutation, done, call);
+        Errno status = await (reshaped is null
+            ? mutator.MutateAsync(mutation, call) : leases.MutateAsync(reshaped, mutation, call));
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (mutation is SetAttrMutation { Reshapes: true, Attributes.SizeBytes: 0 })
+        {
+            losses.NoteEmptied(mutation.File);
+        }
+        FileAttributes newest = cache.Newest(mutation.Result.First);
+        return IsStale(newest, call) ? Errno.ESTALE : newest;
     }
 
     private async ValueTask<Errno> ReadStatusAsync(OpBuffer request, CallToken? call) =>
@@ -117,22 +125,5 @@ internal sealed class AttributeOperations(MountStackOptions options, OrderedRpc 
     {
         await writes.FlushAsync(inode);
         return await MutateAsync(mutation, call);
-    }
-
-    private async ValueTask<Outcome<FileAttributes>> AttributesOfAsync(Mutation mutation, ValueTask<Errno> pending,
-        CallToken? call) => AttributesOf(mutation, await pending, call);
-
-    private Outcome<FileAttributes> AttributesOf(Mutation mutation, Errno status, CallToken? call)
-    {
-        if (status != Errno.Ok)
-        {
-            return status;
-        }
-        if (mutation is SetAttrMutation { Reshapes: true, Attributes.SizeBytes: 0 })
-        {
-            losses.NoteEmptied(mutation.File);
-        }
-        FileAttributes newest = cache.Newest(mutation.Result.First);
-        return IsStale(newest, call) ? Errno.ESTALE : newest;
     }
 }

@@ -54,10 +54,7 @@ internal sealed class FileReader(MountStackOptions options, RpcClient rpc, Clien
                 continue;
             }
             error = piece.Error;
-            if (!piece.Failed)
-            {
-                total += piece.Value;
-            }
+            total += piece.Value;
             ended = piece.Failed || piece.Value < Math.Min(PieceBytes, destination.Length - (i * PieceBytes));
         }
         return error != Errno.Ok ? error : total;

@@ -20,7 +20,7 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
 
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(10);
 
-    private readonly List<Signal> _waiters = [];
+    private Latch _nextResult = new();
 
     // The first operation of a mount counts as a heartbeat.
     private long _sentMicros = nowMicros();
@@ -49,9 +49,7 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
         {
             return default;
         }
-        var signal = Signal.Rent();
-        _waiters.Add(signal);
-        return signal.Task;
+        return _nextResult.WaitAsync();
     }
 
     /// <summary>Heartbeats continue until no file is open.</summary>
@@ -73,9 +71,9 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
             await SendOpenFilesAsync();
         }
         _inFlight--;
-        Signal[] waiters = [.. _waiters];
-        _waiters.Clear();
-        Array.ForEach(waiters, w => w.Set());
+        Latch result = _nextResult;
+        _nextResult = new Latch();
+        result.Set();
     }
 
     private static bool NeedsRetaining(OpenInode inode) => inode.OpenCount > 0 && !inode.Handle.IsOfSnapshot();

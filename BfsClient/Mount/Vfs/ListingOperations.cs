@@ -1,5 +1,4 @@
 using BfsClient.Mount.Cache;
-using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;

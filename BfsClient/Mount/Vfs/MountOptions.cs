@@ -110,42 +110,35 @@ public sealed record MountOptions
         return true;
     }
 
+    /// <returns>Null unless the name is that of a flag.</returns>
+    private static MountOptions? WithFlag(MountOptions options, string name) => name switch
+    {
+        "allow_other" => options with { AllowOther = true },
+        "ro" or "rw" => options with { ReadOnly = name == "ro" },
+        "suid" or "nosuid" => options with { AllowSetId = name == "suid" },
+        "dev" or "nodev" => options with { AllowDevices = name == "dev" },
+        "exec" or "noexec" => options with { NoExecute = name == "noexec" },
+        "strict" => options with { Strict = true },
+        "xattr" => options with { ExtendedAttributes = true },
+        "uring" or "nouring" => options with { OverIoUring = name == "uring" },
+        "sync" or "async" => options with { Synchronous = name == "sync" },
+        _ => null,
+    };
+
     private static string Set(ref MountOptions options, string name, string? value)
     {
-        string error = "";
+        if (WithFlag(options, name) is { } flagged)
+        {
+            options = flagged;
+            return value is null ? "" : "takes no value";
+        }
+        string error;
         switch (name)
         {
-            case "allow_other":
-                options = options with { AllowOther = true };
-                break;
-            case "ro" or "rw":
-                options = options with { ReadOnly = name == "ro" };
-                break;
-            case "suid" or "nosuid":
-                options = options with { AllowSetId = name == "suid" };
-                break;
-            case "dev" or "nodev":
-                options = options with { AllowDevices = name == "dev" };
-                break;
-            case "exec" or "noexec":
-                options = options with { NoExecute = name == "noexec" };
-                break;
             case "strictatime":
                 return "reading changes no access times here";
             case "dax":
                 return "there is no storage on this machine that programs could map directly";
-            case "strict":
-                options = options with { Strict = true };
-                break;
-            case "xattr":
-                options = options with { ExtendedAttributes = true };
-                break;
-            case "uring" or "nouring":
-                options = options with { OverIoUring = name == "uring" };
-                break;
-            case "sync" or "async":
-                options = options with { Synchronous = name == "sync" };
-                break;
             case "attr_timeout":
                 error = SetSeconds(value, out long attributeMillis);
                 options = options with { AttributeMillis = attributeMillis };
@@ -180,7 +173,6 @@ public sealed record MountOptions
                 bool known = s_ignored.Contains(name) || name.StartsWith("x-", StringComparison.Ordinal);
                 return known ? "" : "unknown";
         }
-        return value is null ? error : "takes no value";
     }
 
     private static string SetFlag(string? value, out bool flag)

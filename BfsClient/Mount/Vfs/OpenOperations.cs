@@ -11,19 +11,21 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     WriteBuffer writes, InodeReader inodeReader, OpenInodeTable inodes, OpenFiles files, PendingRemovals removals,
     Heartbeat heartbeat, ListingOperations listings, AttributeOperations attributes)
 {
-    public ValueTask<Outcome<OpenFile>> OpenAsync(in Credentials cred, FileHandle file, OpenMode mode, CallToken? call)
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Outcome<OpenFile>> OpenAsync(Credentials cred, FileHandle file, OpenMode mode,
+        CallToken? call)
     {
         if (file.IsOfSnapshot())
         {
             // No heartbeat retains a snapshot.
-            return (mode & (OpenMode.Write | OpenMode.ReadWrite | OpenMode.Truncate)) != 0 ? new(Errno.EROFS)
-                : OpenNowAsync(files.Add(cred, file, mode), call);
+            return (mode & (OpenMode.Write | OpenMode.ReadWrite | OpenMode.Truncate)) != 0 ? Errno.EROFS
+                : await OpenNowAsync(files.Add(cred, file, mode), call);
         }
         // In use from now on, so that an unlink that overtakes this call retains the inode.
         OpenFile open = files.Add(cred, file, mode);
-        ValueTask registered = heartbeat.EnsureAsync();
-        return registered.IsCompletedSuccessfully
-            ? OpenAsync(open, call) : OpenAfterHeartbeatAsync(registered, open, call);
+        // A file that still exists after the heartbeat stays usable.
+        await heartbeat.EnsureAsync();
+        return await OpenAsync(open, call);
     }
 
     /// <summary>Opens a directory without checking that it still exists.</summary>
@@ -116,14 +118,6 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     private static bool MayWrite(AttributeFlags flags, OpenFile open) =>
         (flags & AttributeFlags.IsImmutable) == 0 && ((flags & AttributeFlags.IsAppendOnly) == 0 || open.Appends);
 
-    /// <summary>A file that still exists after the heartbeat stays usable.</summary>
-    private async ValueTask<Outcome<OpenFile>> OpenAfterHeartbeatAsync(ValueTask registered, OpenFile open,
-        CallToken? call)
-    {
-        await registered;
-        return await OpenAsync(open, call);
-    }
-
     private ValueTask<Outcome<OpenFile>> OpenAsync(OpenFile open, CallToken? call) =>
         removals.MayFree(open.Handle) ? OpenAfterRemovalsAsync(open, call) : OpenNowAsync(open, call);
 
@@ -133,36 +127,23 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
         return await OpenNowAsync(open, call);
     }
 
-    private ValueTask<Outcome<OpenFile>> OpenNowAsync(OpenFile open, CallToken? call)
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<OpenFile>> OpenNowAsync(OpenFile open, CallToken? call)
     {
         open.Inode.Cached.Revalidate();
+        Outcome<FileAttributes> outcome;
         if (open.Truncates)
         {
             AttributeChange truncation = new(SetAttrMask.Size, 0, 0, 0, 0, 0, 0);
-            return FinishOpenAsync(open, attributes.SetAsync(open.Opener, open.Handle, truncation, call));
+            outcome = await attributes.SetAsync(open.Opener, open.Handle, truncation, call);
         }
-        return FinishOpenAsync(open,
-            open.Inode.Writes.IsEmpty ? FetchAsync(open, call) : FlushThenFetchAsync(open, call));
-    }
-
-    private ValueTask<Outcome<FileAttributes>> FetchAsync(OpenFile open, CallToken? call)
-    {
-        bool withContent = options.MayPrefetch
-            && (open.Mode & (OpenMode.WithContent | OpenMode.Write)) == OpenMode.WithContent;
-        return inodeReader.OpenAsync(open.Opener, open.Handle, withContent, call);
-    }
-
-    private async ValueTask<Outcome<FileAttributes>> FlushThenFetchAsync(OpenFile open, CallToken? call)
-    {
-        await writes.FlushAsync(open.Inode);
-        return await FetchAsync(open, call);
-    }
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<OpenFile>> FinishOpenAsync(OpenFile open,
-        ValueTask<Outcome<FileAttributes>> pending)
-    {
-        Outcome<FileAttributes> outcome = await pending;
+        else
+        {
+            await writes.FlushAsync(open.Inode);
+            bool withContent = options.MayPrefetch
+                && (open.Mode & (OpenMode.WithContent | OpenMode.Write)) == OpenMode.WithContent;
+            outcome = await inodeReader.OpenAsync(open.Opener, open.Handle, withContent, call);
+        }
         if (!outcome.Failed && !open.Inode.Writes.IsEmpty)
         {
             // Written through another open file meanwhile.

@@ -1,5 +1,4 @@
 using System.Globalization;
-using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,4 +1,3 @@
-using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 

@@ -84,20 +84,8 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     /// <param name="timeNanos">Its change time.</param>
     /// <param name="created">The reserved inode that it uses; zero if none.</param>
     /// <param name="mutation">With its predicted result. It is encoded at once.</param>
-    public void Add(long number, long timeNanos, FileHandle created, Mutation mutation) =>
-        Add(number, timeNanos, created, mutation, awaited: null);
-
-    /// <summary>Queues a mutation that was not predicted, and waits for its result.</summary>
-    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(long number, long timeNanos,
-        Mutation mutation)
-    {
-        AwaitedMutation awaited = new();
-        Add(number, timeNanos, created: default, mutation, awaited);
-        await FlushAsync();
-        return (awaited.Status, awaited.IsLeased);
-    }
-
-    private void Add(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited)
+    /// <param name="awaited">Receives the outcome if it was not predicted.</param>
+    public void Add(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited = null)
     {
         if (!_isCoalescing || !_last!.TryAdd(number, timeNanos, created, mutation, awaited))
         {
@@ -107,6 +95,16 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
         }
         Count++;
         Send();
+    }
+
+    /// <summary>Queues a mutation that was not predicted, and waits for its result.</summary>
+    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(long number, long timeNanos,
+        Mutation mutation)
+    {
+        AwaitedMutation awaited = new();
+        Add(number, timeNanos, created: default, mutation, awaited);
+        await FlushAsync();
+        return (awaited.Status, awaited.IsLeased);
     }
 
     private void BeginBatch()

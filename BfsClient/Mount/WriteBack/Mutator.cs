@@ -143,7 +143,7 @@ internal sealed class Mutator
     }
 
     /// <summary>Applies the predicted result to the cache and queues the mutation; waits only for room.</summary>
-    private ValueTask<Errno> AcknowledgeAsync(Mutation mutation, in Prediction prediction)
+    private async ValueTask<Errno> AcknowledgeAsync(Mutation mutation, Prediction prediction)
     {
         long number = _cache.Inodes.LastMutation + 1;
         End(_updater.Begin(mutation), mutation, Errno.Ok, isLeased: true);
@@ -156,13 +156,7 @@ internal sealed class Mutator
         _paths = null;
         _queue.Add(number, prediction.TimeNanos, prediction.Created, mutation);
         _delegation!.Use();
-        ValueTask throttled = _queue.ThrottleAsync();
-        return throttled.IsCompletedSuccessfully ? new(Errno.Ok) : SucceedAfterAsync(throttled);
-    }
-
-    private static async ValueTask<Errno> SucceedAfterAsync(ValueTask throttled)
-    {
-        await throttled;
+        await _queue.ThrottleAsync();
         return Errno.Ok;
     }
 

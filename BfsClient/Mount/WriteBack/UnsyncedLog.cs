@@ -1,4 +1,3 @@
-using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;

@@ -142,7 +142,14 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
             _stalled.Add((inode, signal));
             await signal.Task;
         }
-        await WaitForCapacityAsync();
+        if (!HasCapacity || _throttled.Count > 0)
+        {
+            // Delayed data would not drain by itself.
+            FlushDelayed(_delayedLong);
+            var signal = Signal.Rent();
+            _throttled.Enqueue(signal);
+            await signal.Task;
+        }
     }
 
     /// <summary>
@@ -151,19 +158,6 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     /// </summary>
     private static bool MustStall(OpenInode inode) =>
         (inode.Locked is null || inode.Writes.HasBulkInFlight) && inode.Writes.IsBacklogged;
-
-    private ValueTask WaitForCapacityAsync()
-    {
-        if (HasCapacity && _throttled.Count == 0)
-        {
-            return default;
-        }
-        // Delayed data would not drain by itself.
-        FlushDelayed(_delayedLong);
-        var signal = Signal.Rent();
-        _throttled.Enqueue(signal);
-        return signal.Task;
-    }
 
     /// <summary>Sends the inode's dirty data, and waits until all its writes so far have their results.</summary>
     public ValueTask FlushAsync(OpenInode inode)
@@ -235,7 +229,9 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         WriteBundle bundle = RentBundle();
         while (inode.Writes.TryNext(bundle, PolicyFor(inode)))
         {
-            work.Start(SendAsync(inode, new WriteMutation(bundle)));
+            // A bulk request takes too long for the relay to spin.
+            Delivery delivery = bundle.IsBulk ? Delivery.Background : Delivery.Normal;
+            work.Start(SendAsync(inode, new WriteMutation(bundle) { Delivery = delivery }));
             bundle = RentBundle();
         }
         _bundles.Push(bundle);
@@ -291,7 +287,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
             updater.EndWriting(inode.Cached);
         }
         Completions.Post(new WriteCompletion(inode, setId));
-        while (inode.Writes.TryTakeDue(out Signal due))
+        while (inode.Writes.TakeDue() is { } due)
         {
             due.Set();
         }
@@ -313,8 +309,6 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     private async ValueTask<Errno> SendBulkAsync(OpenInode inode, WriteMutation write)
     {
         _bulkInFlight++;
-        // It takes too long for the relay to spin.
-        write.Delivery = Delivery.Background;
         Errno error = await leases.MutateAsync(inode, write, call: null);
         if (error is Errno.ENOSPC or Errno.EDQUOT)
         {

@@ -25,7 +25,6 @@ internal sealed class WritePiece
     public byte Flags { get; private set; }
     public OpenFile File { get; private set; } = null!;
     public long Number { get; private set; }
-    public bool InFlight { get; set; }
 
     /// <summary>It stays delayed until a flush.</summary>
     public bool MayWait { get; set; }
@@ -43,7 +42,7 @@ internal sealed class WritePiece
 
     public void Begin(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, long number)
     {
-        (File, Offset, Flags, Number, InFlight) = (file, offset, flags, number, false);
+        (File, Offset, Flags, Number) = (file, offset, flags, number);
         DataBytes = data.Length;
         _buffer = ArrayPool<byte>.Shared.Rent(HeadBytes + data.Length);
         data.CopyTo(_buffer.AsSpan(HeadBytes));
@@ -51,7 +50,7 @@ internal sealed class WritePiece
 
     /// <summary>
     /// Coalesces data of the same open file that overlaps, adjoins or is appended to this piece, and stays in its
-    /// frame.
+    /// frame. The piece must not be in flight.
     /// </summary>
     public bool TryMerge(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, out int grown)
     {
@@ -60,7 +59,7 @@ internal sealed class WritePiece
         bool fits = Appends ? DataBytes + data.Length <= FileLimits.MaxTransferBytes
             : offset >= Offset && offset <= End
                 && (end - 1) / FileLimits.MaxTransferBytes == Offset / FileLimits.MaxTransferBytes;
-        if (InFlight || flags != Flags || file != File || !fits)
+        if (flags != Flags || file != File || !fits)
         {
             return false;
         }

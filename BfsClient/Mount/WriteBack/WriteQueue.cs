@@ -139,7 +139,6 @@ internal sealed class WriteQueue
         bool coalesces = expectsMore && !FillsOperation();
         while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], coalesces) && bundle.TryAdd(_pieces[_inFlight]))
         {
-            _pieces[_inFlight].InFlight = true;
             _inFlight++;
         }
         if (bundle.IsEmpty)
@@ -160,7 +159,6 @@ internal sealed class WriteQueue
             return false;
         }
         Complete();
-        _pieces.ForEach(piece => piece.InFlight = true);
         (_inFlight, _operations) = (_pieces.Count, 1);
         return true;
     }
@@ -216,7 +214,6 @@ internal sealed class WriteQueue
         foreach (WritePiece piece in run)
         {
             bundle.AddToRun(piece);
-            piece.InFlight = true;
         }
         (_inFlight, _operations, _bulkOperations) = (end, _operations + 1, _bulkOperations + 1);
         return true;
@@ -244,10 +241,11 @@ internal sealed class WriteQueue
     {
         foreach (WritePiece piece in bundle.Pieces)
         {
-            bool wasQueued = _pieces.Remove(piece);
-            BfsAssert.That(wasQueued && piece.InFlight);
+            int at = _pieces.IndexOf(piece);
+            BfsAssert.That(at >= 0 && at < _inFlight);
+            _pieces.RemoveAt(at);
+            _inFlight--;
         }
-        _inFlight -= bundle.Pieces.Count;
         _operations--;
         if (bundle.IsBulk)
         {
@@ -276,17 +274,14 @@ internal sealed class WriteQueue
     }
 
     /// <summary>The next signal that is due. One at a time, since a waiter that resumes may write again.</summary>
-    public bool TryTakeDue(out Signal due)
+    public Signal? TakeDue()
     {
         long done = IsEmpty ? long.MaxValue : _pieces[0].Number - 1;
         if (_waiting.TryPeek(out (long Number, Signal Signal) first) && first.Number <= done)
         {
-            _waiting.Dequeue();
-            due = first.Signal;
-            return true;
+            return _waiting.Dequeue().Signal;
         }
-        due = null!;
-        return false;
+        return null;
     }
 
     private bool ConflictsWithSent(WritePiece piece)
