@@ -44,7 +44,6 @@ internal static class InvitationCommands
 
     public static Command InviteReplica()
     {
-        Argument<string> id = Cli.ReplicaArgument();
         Option<string> host = new("--host")
         {
             Description = "The machine that takes its place",
@@ -56,15 +55,13 @@ internal static class InvitationCommands
         Command command = new Command("invite", "Print an invitation with which another machine can take a replica's "
             + "place, by \"bfs join\". The present replica stays a member until then.")
         {
-            id, host, port, keep, Cli.ClusterOption(), expires, guard,
+            Cli.ReplicaArgument(), host, port, keep, Cli.ClusterOption(), expires, guard,
         }.WithExamples("""
             bfs replica invite 3 --host e.example
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
+            (ClusterDirectory directory, ClusterConfig config, ReplicaId replica) = Cli.Replica(parsed);
             string name = parsed.GetValue(host)!.Trim();
             HostCheck.RequireWellFormed(config, name, parsed.GetValue(port));
             DateTimeOffset until = expires.In(parsed);

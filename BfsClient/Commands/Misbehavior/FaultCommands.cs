@@ -38,8 +38,7 @@ internal static class FaultCommands
             """);
         command.SetAction(parsed =>
         {
-            ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed).ClusterFile);
-            ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
+            (_, ClusterConfig config, ReplicaId replica) = Cli.Replica(parsed);
             ulong mask = 0;
             foreach (string other in parsed.GetValue(others)!)
             {

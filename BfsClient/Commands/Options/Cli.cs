@@ -34,6 +34,14 @@ internal static class Cli
         Arity = ArgumentArity.ZeroOrOne,
     };
 
+    /// <summary>For a command that has <see cref="ClusterOption"/> and a replica's number as its argument ID.</summary>
+    public static (ClusterDirectory Directory, ClusterConfig Config, ReplicaId Id) Replica(ParseResult parsed)
+    {
+        ClusterDirectory directory = Directory(parsed);
+        ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
+        return (directory, config, Replica(config, parsed.GetValue<string>("ID")!));
+    }
+
     /// <summary>A replica's number as an argument, checked against the cluster.</summary>
     public static ReplicaId Replica(ClusterConfig config, string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int id) && id < config.N

@@ -16,7 +16,6 @@ internal static class ListenCommand
 
     public static Command Create()
     {
-        Argument<string> id = Cli.ReplicaArgument();
         Argument<string?> address = new("ADDRESS")
         {
             Description = "An IP address of this machine, with a port if that differs; 0.0.0.0 or :: for all; "
@@ -26,16 +25,15 @@ internal static class ListenCommand
         Command command = new Command("listen", "Have a replica of this machine listen on another address than its "
             + "public one, as behind NAT or in a cloud. Holds from its next start on.")
         {
-            id, address, Cli.ClusterOption(),
+            Cli.ReplicaArgument(), address, Cli.ClusterOption(),
         }.WithExamples("""
                 bfs replica listen 2 0.0.0.0
                 bfs replica listen 2 192.168.1.20:7100
                 """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            ReplicaInfo replica = config.Replicas[Cli.Replica(config, parsed.GetValue(id)!).Value];
+            (ClusterDirectory directory, ClusterConfig config, ReplicaId id) = Cli.Replica(parsed);
+            ReplicaInfo replica = config.Replicas[id.Value];
             if (parsed.GetValue(address) is not { } text)
             {
                 Output.Say(Describe(replica));
@@ -43,9 +41,8 @@ internal static class ListenCommand
             }
             replica = replica with { Listen = text == Default ? null : Check(directory, config, replica, text) };
             ListenFile.Set(directory, replica, replica.Listen);
-            int number = replica.Id.Value;
-            Output.Say(Describe(replica) + (ProcessLock.HolderOf(directory.PidFile(replica.Id)) is null ? ""
-                : $", after: bfs replica stop {number}; bfs replica start {number}"));
+            Output.Say(Describe(replica) + (ProcessLock.HolderOf(directory.PidFile(id)) is null ? ""
+                : $", after: bfs replica stop {id.Value}; bfs replica start {id.Value}"));
         });
         return command;
     }

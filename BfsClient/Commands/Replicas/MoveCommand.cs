@@ -12,7 +12,6 @@ internal static class MoveCommand
 {
     public static Command Create()
     {
-        Argument<string> id = Cli.ReplicaArgument();
         Option<string?> host = new("--host")
         {
             Description = "Its new name or address (default: as before)",
@@ -23,15 +22,14 @@ internal static class MoveCommand
         Command command = new Command("move", "Give a replica another address while the drive is in use. It keeps its "
             + "key and state, and restarts by itself if the address is on its machine.")
         {
-            id, host, port, Cli.ClusterOption(), guard,
+            Cli.ReplicaArgument(), host, port, Cli.ClusterOption(), guard,
         }.WithExamples("""
                 bfs replica move 2 --host c.new.example
                 bfs replica move 2 --port 7102 --dry-run
                 """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ReplicaId replica = Cli.Replica(ClusterFile.Read(directory.ClusterFile), parsed.GetValue(id)!);
+            (ClusterDirectory directory, _, ReplicaId replica) = Cli.Replica(parsed);
             if (parsed.GetValue(host) is null && parsed.GetValue(port) is null)
             {
                 throw UsageError.Of("say where to: --host NAME, --port N, or both");

@@ -19,7 +19,6 @@ internal static class RecoveryCommands
 
     public static Command Recover()
     {
-        Argument<string> id = Cli.ReplicaArgument();
         Option<bool> force = new("--force")
         {
             Description = "Recover it even if another replica is recovering or missing; the drive may hang meanwhile"
@@ -28,17 +27,12 @@ internal static class RecoveryCommands
             + "files and new keys, then compare its state with the others' and repair it. The drive stays usable. "
             + "Ctrl-C stops watching, not the recovery.")
         {
-            id, Cli.ClusterOption(), force,
+            Cli.ReplicaArgument(), Cli.ClusterOption(), force,
         }.WithExamples("""
             bfs recover 2
             bfs recover 0 --force
             """);
-        command.SetAction(parsed =>
-        {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            return Recover(directory, config, Cli.Replica(config, parsed.GetValue(id)!), parsed.GetValue(force));
-        });
+        command.SetAction(parsed => Recover(parsed, parsed.GetValue(force)));
         return command;
     }
 
@@ -66,8 +60,9 @@ internal static class RecoveryCommands
         return command;
     }
 
-    private static int Recover(ClusterDirectory directory, ClusterConfig config, ReplicaId id, bool force)
+    private static int Recover(ParseResult parsed, bool force)
     {
+        (ClusterDirectory directory, ClusterConfig config, ReplicaId id) = Cli.Replica(parsed);
         RequireRunning(directory, config, id);
         var command = new MonitorCommand { Command = MonitorCommand.Recover, Force = force };
         MonitorLine? end = RecoveryProgress.Show(id, onLine =>

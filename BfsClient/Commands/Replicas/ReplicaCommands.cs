@@ -14,7 +14,18 @@ namespace BfsClient.Commands.Replicas;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class ReplicaCommands
 {
-    public static Command Create()
+    public static Command Create() => new("replica", "Start, stop, replace, restore or set up one replica")
+    {
+        Start(),
+        Stop(),
+        Replace(),
+        InvitationCommands.InviteReplica(),
+        MoveCommand.Create(),
+        RestoreCommand.Create(),
+        ListenCommand.Create(),
+    };
+
+    private static Command Start()
     {
         Option<bool> vote = new("--vote")
         {
@@ -22,49 +33,30 @@ internal static class ReplicaCommands
                 + "waits after several machines lost their disks (docs/operate/operating.md)",
         };
         LogLevelOption logLevel = new();
-        Command start = Verb("start", "Start one of this machine's replicas in the background, and wait until it "
-            + "answers. It continues from its saved state and fetches what it missed. After a lost disk it starts "
-            + "blank and fetches everything.",
-            (directory, config, id, parsed) =>
-            {
-                logLevel.Export(parsed);
-                Start(directory, config, id, parsed.GetValue(vote));
-            });
-        start.Add(vote);
-        start.Add(logLevel);
-        GuardOptions guard = new();
-        Command stop = Verb("stop", "Stop one of this machine's replicas, which saves its state. Needs --force if the "
-            + "drive would stop without it.", (directory, config, id, parsed) =>
-            Stop(directory, config, id, guard.In(parsed)));
-        stop.Add(guard);
-        return new Command("replica", "Start, stop, replace, restore or set up one replica")
+        Command command = new Command("start", "Start one of this machine's replicas in the background, and wait until "
+            + "it answers. It continues from its saved state and fetches what it missed. After a lost disk it starts "
+            + "blank and fetches everything.")
         {
-            start,
-            stop,
-            Replace(),
-            InvitationCommands.InviteReplica(),
-            MoveCommand.Create(),
-            RestoreCommand.Create(),
-            ListenCommand.Create(),
-        };
-    }
-
-    private static Command Verb(string name, string description,
-        Action<ClusterDirectory, ClusterConfig, ReplicaId, ParseResult> action)
-    {
-        Argument<string> id = Cli.ReplicaArgument();
-        var command = new Command(name, description)
-        {
-            id, Cli.ClusterOption(),
-        }.WithExamples($"""
-            bfs replica {name} 2
-            """);
+            Cli.ReplicaArgument(), Cli.ClusterOption(), vote, logLevel,
+        }.WithExamples("bfs replica start 2");
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            action(directory, config, Cli.Replica(config, parsed.GetValue(id)!), parsed);
+            (ClusterDirectory directory, ClusterConfig config, ReplicaId id) = Cli.Replica(parsed);
+            logLevel.Export(parsed);
+            Start(directory, config, id, parsed.GetValue(vote));
         });
+        return command;
+    }
+
+    private static Command Stop()
+    {
+        GuardOptions guard = new();
+        Command command = new Command("stop", "Stop one of this machine's replicas, which saves its state. Needs "
+            + "--force if the drive would stop without it.")
+        {
+            Cli.ReplicaArgument(), Cli.ClusterOption(), guard,
+        }.WithExamples("bfs replica stop 2");
+        command.SetAction(parsed => Stop(parsed, guard.In(parsed)));
         return command;
     }
 
@@ -89,9 +81,7 @@ internal static class ReplicaCommands
             """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ClusterConfig known = ClusterFile.Read(directory.ClusterFile);
-            ReplicaId replica = Cli.Replica(known, parsed.GetValue(id)!);
+            (ClusterDirectory directory, ClusterConfig known, ReplicaId replica) = Cli.Replica(parsed);
             string successor = parsed.GetValue(host)!.Trim();
             HostCheck.RequireWellFormed(known, successor, parsed.GetValue(port));
             byte[]? given = publicKey.In(parsed);
@@ -134,8 +124,9 @@ internal static class ReplicaCommands
         }
     }
 
-    private static void Stop(ClusterDirectory directory, ClusterConfig members, ReplicaId id, Caution caution)
+    private static void Stop(ParseResult parsed, Caution caution)
     {
+        (ClusterDirectory directory, ClusterConfig members, ReplicaId id) = Cli.Replica(parsed);
         var processes = new ReplicaProcesses(directory, members);
         processes.RequireLocal(id);
         if (processes.PidOf(id) is null)

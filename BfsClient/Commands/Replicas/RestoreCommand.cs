@@ -17,7 +17,6 @@ internal static class RestoreCommand
 
     public static Command Create()
     {
-        Argument<string> id = Cli.ReplicaArgument();
         Argument<string?> name = new("STATE")
         {
             Description = "The state to put back; without it, the states are listed",
@@ -26,16 +25,14 @@ internal static class RestoreCommand
         Command command = new Command("restore", "Put back a state that was set aside in a stopped replica's "
             + "evidence/. Its present state is set aside in turn; nothing is deleted.")
         {
-            id, name, Cli.ClusterOption(),
+            Cli.ReplicaArgument(), name, Cli.ClusterOption(),
         }.WithExamples("""
                 bfs replica restore 2
                 bfs replica restore 2 state-20260517-112233
                 """);
         command.SetAction(parsed =>
         {
-            ClusterDirectory directory = Cli.Directory(parsed);
-            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
+            (ClusterDirectory directory, ClusterConfig config, ReplicaId replica) = Cli.Replica(parsed);
             IReadOnlyList<ArchivedState> states = new StateArchive(directory, replica).List(config);
             if (states.Count == 0)
             {
