@@ -7,7 +7,6 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Statistics;
 using BfsCore;
-using BfsCore.Hosting;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Activity;
@@ -51,8 +50,7 @@ internal static class TopCommand
             {
                 throw UsageError.Of($"--count {samples} must be at least 1");
             }
-            (ClusterDirectory directory, RunningRelay relay) =
-                MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed));
+            RunningRelay relay = MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed));
             // A working directory on the drive would keep it busy.
             Directory.SetCurrentDirectory(Path.GetPathRoot(Environment.SystemDirectory) is [_, ..] root ? root : "/");
             using var stop = new CancellationTokenSource();
@@ -62,7 +60,7 @@ internal static class TopCommand
                 context.Cancel = true;
                 stop.Cancel();
             });
-            Show(Samples(directory, relay, period, stop.Token).Take(samples), parsed.GetValue(json));
+            Show(Samples(relay, period, stop.Token).Take(samples), parsed.GetValue(json));
         });
         return command;
     }
@@ -105,15 +103,14 @@ internal static class TopCommand
     }
 
     /// <summary>Ends when the drive is unmounted.</summary>
-    private static IEnumerable<TopSample> Samples(ClusterDirectory directory, RunningRelay relay, TimeSpan period,
-        CancellationToken stop)
+    private static IEnumerable<TopSample> Samples(RunningRelay relay, TimeSpan period, CancellationToken stop)
     {
-        RelaySnapshot last = Ask(directory, relay) ?? throw new CommandException(
+        RelaySnapshot last = Ask(relay) ?? throw new CommandException(
             $"the relay of {relay.MountPoint} (process {relay.Pid}) gives no statistics. Relays of earlier releases "
             + "have none: unmount the drive, and mount it again");
         while (!stop.WaitHandle.WaitOne(period))
         {
-            if (Ask(directory, relay) is not { } next || next.Pid != last.Pid)
+            if (Ask(relay) is not { } next || next.Pid != last.Pid)
             {
                 throw new CommandException($"the relay of {relay.MountPoint} has ended");
             }
@@ -122,12 +119,11 @@ internal static class TopCommand
         }
     }
 
-    private static RelaySnapshot? Ask(ClusterDirectory directory, RunningRelay relay)
+    private static RelaySnapshot? Ask(RunningRelay relay)
     {
         try
         {
-            return RelayControl.AskForSnapshotAsync(ControlEndpoint.Of(directory, relay.Client, relay.Pid), Timeout)
-                .GetAwaiter().GetResult();
+            return RelayControl.AskForSnapshotAsync(relay.Endpoint, Timeout).GetAwaiter().GetResult();
         }
         catch (TimeoutException)
         {

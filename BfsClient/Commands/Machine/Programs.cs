@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Windows;
 using BfsCore.Hosting.Recovery;
 

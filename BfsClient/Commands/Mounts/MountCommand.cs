@@ -15,9 +15,6 @@ namespace BfsClient.Commands.Mounts;
 
 internal static class MountCommand
 {
-    /// <summary>The relays' log, in the clients' directory.</summary>
-    public const string LogName = "relay.log";
-
     private const int LogLines = 5;
 
     private static readonly TimeSpan UsableTimeout = TimeSpan.FromSeconds(30);
@@ -34,8 +31,7 @@ internal static class MountCommand
         };
         Option<string[]> options = new("-o", "--options")
         {
-            Description = "Mount options, as for mount(8); "
-            + "docs/guide/using.md lists them",
+            Description = "Mount options, as for mount(8); docs/guide/using.md lists them",
             HelpName = "opts"
         };
         Option<string?> client = new("--client")
@@ -71,7 +67,7 @@ internal static class MountCommand
                 ? ClientNames.Find(ClusterFile.Read(directory.ClusterFile), name) : null;
             RelayPlan plan = Plan(directory, id, parsed.GetValue(mountPoint)!, text);
             RequireQuorum(plan, parsed.GetValue(wait));
-            return parsed.GetValue(foreground) ? Foreground(plan) : Background(plan, text);
+            return parsed.GetValue(foreground) ? Foreground(plan) : Background(plan);
         });
         return command;
     }
@@ -81,13 +77,14 @@ internal static class MountCommand
     {
         RelayPlan plan = Plan(directory, null, mountPoint, options);
         RequireQuorum(plan, timeout);
-        return Background(plan, options);
+        return Background(plan);
     }
 
-    private static RelayPlan Plan(ClusterDirectory directory, ClientId? client, string mountPoint, string options) =>
-        MountOptions.TryParse(options, out MountOptions mount, out string error)
-            ? new RelayPlan(directory, client, MountPoints.Resolve(mountPoint), mount, options)
-            : throw UsageError.Of(error);
+    private static RelayPlan Plan(ClusterDirectory directory, ClientId? client, string mountPoint, string options)
+    {
+        MountOptions mount = RelayPlan.ParseOptions(options);
+        return new RelayPlan(directory, client, MountPoints.Resolve(mountPoint), mount, options);
+    }
 
     private static int Foreground(RelayPlan plan)
     {
@@ -105,12 +102,11 @@ internal static class MountCommand
         return 0;
     }
 
-    private static int Background(RelayPlan plan, string options)
+    private static int Background(RelayPlan plan)
     {
         Directory.CreateDirectory(plan.Directory.Clients);
-        string logPath = Path.Combine(plan.Directory.Clients, LogName);
-        var log = new LogTail(logPath);
-        using Process relay = Programs.StartDetached(CommandLine(plan, options), logPath, pipeOutput: true);
+        var log = new LogTail(plan.LogPath);
+        using Process relay = Programs.StartDetached(CommandLine(plan), plan.LogPath, pipeOutput: true);
         string? line = Busy.While($"mounting {plan.MountPoint}", relay.StandardOutput.ReadLine);
         ChownToClusterOwner(plan.Directory);
         if (line is null || !line.StartsWith(RelayCommand.Ready, StringComparison.Ordinal))
@@ -126,7 +122,7 @@ internal static class MountCommand
         if (OperatingSystem.IsLinux() && !MountPoints.WaitUntilUsable(plan.MountPoint, UsableTimeout))
         {
             throw new CommandException(
-                $"{plan.MountPoint} is mounted and does not answer; see \"bfs status\" and {logPath}");
+                $"{plan.MountPoint} is mounted and does not answer; see \"bfs status\" and {plan.LogPath}");
         }
         Output.Say($"mounted {plan.MountPoint}: client {line[RelayCommand.Ready.Length..]} of {plan.Directory.Path}, "
             + $"process {relay.Id}; unmount with: bfs unmount {plan.MountPoint}");
@@ -151,10 +147,10 @@ internal static class MountCommand
         }
     }
 
-    private static List<string> CommandLine(RelayPlan plan, string options)
+    private static List<string> CommandLine(RelayPlan plan)
     {
         List<string> command = [.. Programs.Self, RelayCommand.Name, "--cluster", plan.Directory.Path,
-            "--mount-point", plan.MountPoint, "--options", options];
+            "--mount-point", plan.MountPoint, "--options", plan.OptionText];
         if (plan.Client is { } client)
         {
             command.AddRange(["--client", client.Value.ToString(CultureInfo.InvariantCulture)]);
@@ -203,7 +199,7 @@ internal static class MountCommand
         int answering = Count(known);
         if (answering > 0 && answering < known.Quorum)
         {
-            config = MembershipClient.FollowAsync(directory, known).GetAwaiter().GetResult();
+            config = CurrentMembers.Fetch(directory, known);
         }
         return MemberChain.Changed(known, config).Any() ? Count(config) : answering;
     }

@@ -10,7 +10,7 @@ namespace BfsClient.Commands.Mounts;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class MountHelperCommands
 {
-    private const string SourcePrefix = "bfs:";
+    private const string SourcePrefix = RelayProcess.SourcePrefix;
 
     /// <summary>At boot the replicas start at the same time, and systemd waits 90 seconds.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
@@ -32,14 +32,13 @@ internal static class MountHelperCommands
             }
             string words = parsed.GetValue(options)!;
             ClusterDirectory directory = ClusterOf(parsed.GetValue(source)!);
+            string used = parsed.GetValue(sloppy) ? Understood(words) : words;
             if (words.Split(',').Contains("remount"))
             {
-                Remounting.Remount(directory, MountPoints.Resolve(parsed.GetValue(mountPoint)!),
-                    parsed.GetValue(sloppy) ? Understood(words) : words);
+                Remounting.Remount(directory, MountPoints.Resolve(parsed.GetValue(mountPoint)!), used);
                 return 0;
             }
-            return MountCommand.Mount(directory, parsed.GetValue(mountPoint)!,
-                parsed.GetValue(sloppy) ? Understood(words) : words, Timeout);
+            return MountCommand.Mount(directory, parsed.GetValue(mountPoint)!, used, Timeout);
         });
         return command;
     }

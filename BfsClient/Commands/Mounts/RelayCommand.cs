@@ -33,10 +33,8 @@ internal static class RelayCommand
         {
             ClientId? id = parsed.GetValue(client) is { } number ? new ClientId(number) : null;
             string words = parsed.GetValue(options)!;
-            return MountOptions.TryParse(words, out MountOptions mount, out string error)
-                ? Run(new RelayPlan(new ClusterDirectory(parsed.GetValue(cluster)!), id, parsed.GetValue(mountPoint)!,
-                    mount, words))
-                : throw UsageError.Of(error);
+            return Run(new RelayPlan(new ClusterDirectory(parsed.GetValue(cluster)!), id, parsed.GetValue(mountPoint)!,
+                RelayPlan.ParseOptions(words), words));
         });
         return command;
     }
@@ -44,16 +42,15 @@ internal static class RelayCommand
     private static int Run(RelayPlan plan)
     {
         bool mounted = false;
-        string logPath = Path.Combine(plan.Directory.Clients, MountCommand.LogName);
         if (OperatingSystem.IsWindows())
         {
             // On Linux the parent has redirected standard error. Append only: other relays share the file.
-            FileStream file = new FileInfo(logPath).Create(
+            FileStream file = new FileInfo(plan.LogPath).Create(
                 FileMode.OpenOrCreate, FileSystemRights.AppendData | FileSystemRights.Synchronize, FileShare.ReadWrite,
                 bufferSize: 1, FileOptions.None, fileSecurity: null);
             Console.SetError(new StreamWriter(file) { AutoFlush = true });
         }
-        ILogger log = plan.CreateLogger(logPath);
+        ILogger log = plan.CreateLogger(plan.LogPath);
         try
         {
             RelayProcess.Run(plan, log, client =>

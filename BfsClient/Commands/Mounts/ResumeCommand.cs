@@ -2,7 +2,6 @@ using System.CommandLine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
-using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Mounts;
 
@@ -22,9 +21,8 @@ internal static class ResumeCommand
             """);
         command.SetAction(parsed =>
         {
-            (ClusterDirectory directory, RunningRelay relay) =
-                MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed));
-            string error = RelayControl.AskToResume(ControlEndpoint.Of(directory, relay.Client, relay.Pid));
+            RunningRelay relay = MountFinder.Find(parsed.GetValue(path), Cli.Directory(parsed));
+            string error = RelayControl.AskToResume(relay.Endpoint);
             if (error.Length > 0)
             {
                 throw new CommandException($"cannot resume {relay.MountPoint}: {error}");

@@ -13,7 +13,7 @@ namespace BfsClient.Commands.Mounts;
 
 internal static class UnmountCommand
 {
-    private const string SourcePrefix = "bfs:";
+    private const string SourcePrefix = RelayProcess.SourcePrefix;
     private const int PollMillis = 20;
     private const int MaxUsersShown = 10;
 
@@ -81,7 +81,7 @@ internal static class UnmountCommand
         Detach(mountPoint, lazy, stale: config is not null && relay is null);
         if (relay is not null)
         {
-            WaitForExit(directory!, relay, lazy);
+            WaitForExit(relay, lazy);
         }
         Output.Say(config is not null && relay is null
             ? $"cleared the stale mount on {mountPoint}: its relay had died" : $"unmounted {mountPoint}");
@@ -99,12 +99,12 @@ internal static class UnmountCommand
             .FirstOrDefault(r => r.MountPoint.Equals(mountPoint, StringComparison.OrdinalIgnoreCase))
             ?? throw new CommandException($"no drive of the cluster in {directory.Path} is mounted on {mountPoint}; "
                 + "name another cluster with --cluster");
-        string error = RelayControl.AskToUnmount(new PipeEndpoint(relay.Pid), relay.Pid, lazy);
+        string error = RelayControl.AskToUnmount(relay.Endpoint, relay.Pid, lazy);
         if (error.Length > 0)
         {
             throw new CommandException(error);
         }
-        WaitForExit(directory, relay, lazy);
+        WaitForExit(relay, lazy);
         Output.Say($"unmounted {mountPoint}");
         return 0;
     }
@@ -122,10 +122,10 @@ internal static class UnmountCommand
             + ": end them or leave the drive, or unmount with --lazy");
     }
 
-    private static void WaitForExit(ClusterDirectory directory, RunningRelay relay, bool lazy)
+    private static void WaitForExit(RunningRelay relay, bool lazy)
     {
         var watch = Stopwatch.StartNew();
-        while (ProcessLock.HolderOf(directory.ClientLock(relay.Client)) == relay.Pid)
+        while (!relay.HasExited)
         {
             if (lazy)
             {
@@ -140,7 +140,7 @@ internal static class UnmountCommand
             }
             Thread.Sleep(PollMillis);
         }
-        if (RunningRelay.ExitErrorOf(directory, relay.Client) is { Length: > 0 } error)
+        if (relay.ExitError is { Length: > 0 } error)
         {
             throw new CommandException($"{relay.MountPoint} is unmounted, but {error}");
         }

@@ -26,8 +26,7 @@ internal static class LocalRelays
         {
             try
             {
-                return await RelayControl.AskForSnapshotAsync(
-                    ControlEndpoint.Of(directory, relay.Client, relay.Pid), timeout);
+                return await RelayControl.AskForSnapshotAsync(relay.Endpoint, timeout);
             }
             catch (Exception e) when (e is TimeoutException or UnauthorizedAccessException)
             {

@@ -7,24 +7,22 @@ namespace BfsClient.Commands.Relays;
 /// <summary>Finds the relay that serves a path. It makes no call on a drive, which may hang.</summary>
 internal static class MountFinder
 {
-    private const string SourcePrefix = "bfs:";
-
     /// <summary>As the kernel allows.</summary>
     private const int MaxLinks = 40;
 
     /// <param name="path">On a drive; null for the only mounted drive, or the one with the working directory.</param>
     /// <param name="cluster">For mounts whose source does not name their cluster's directory.</param>
     /// <exception cref="CommandException">There is no such relay.</exception>
-    public static (ClusterDirectory Directory, RunningRelay Relay) Find(string? path, ClusterDirectory cluster)
+    public static RunningRelay Find(string? path, ClusterDirectory cluster)
     {
         if (OperatingSystem.IsLinux())
         {
             return FindOnLinux(path, cluster);
         }
-        IReadOnlyList<RunningRelay> relays = RelaysOf(cluster);
+        IReadOnlyList<RunningRelay> relays = RunningRelay.All(cluster);
         string mountPoint = Choose(path, [.. relays.Select(relay => relay.MountPoint)],
             given => Path.GetFullPath(given is [var letter] && char.IsAsciiLetter(letter) ? given + ":" : given));
-        return (cluster, relays.First(relay => relay.MountPoint == mountPoint));
+        return relays.First(relay => relay.MountPoint == mountPoint);
     }
 
     /// <summary>The innermost mount point that contains an absolute path; null if there is none.</summary>
@@ -59,23 +57,22 @@ internal static class MountFinder
     }
 
     [SupportedOSPlatform("linux")]
-    private static (ClusterDirectory, RunningRelay) FindOnLinux(string? path, ClusterDirectory cluster)
+    private static RunningRelay FindOnLinux(string? path, ClusterDirectory cluster)
     {
         List<MountEntry> drives = [.. MountTable.All().Where(entry => entry.FileSystemType == FuseMount.TypeName)];
         string[] mountPoints = [.. drives.Select(drive => drive.MountPoint).Distinct()];
         string mountPoint = Choose(path, mountPoints, given => Resolve(given, mountPoints));
         MountEntry entry = drives.Last(drive => drive.MountPoint == mountPoint);
-        bool isNamed = entry.Source.StartsWith(SourcePrefix + "/", StringComparison.Ordinal);
-        ClusterDirectory directory = isNamed ? new ClusterDirectory(entry.Source[SourcePrefix.Length..]) : cluster;
-        IReadOnlyList<RunningRelay> relays = RelaysOf(directory);
+        bool isNamed = entry.Source.StartsWith(RelayProcess.SourcePrefix + "/", StringComparison.Ordinal);
+        ClusterDirectory directory = isNamed ? new(entry.Source[RelayProcess.SourcePrefix.Length..]) : cluster;
+        IReadOnlyList<RunningRelay> relays = RunningRelay.All(directory);
         string advice = isNamed
             ? "if it has died, mount again; if another user mounted the drive, run this as that user or as root"
             : "name the drive's cluster with --cluster";
         // By device, a bind mount is found too. Earlier releases do not record it.
-        return (directory, relays.FirstOrDefault(relay => relay.Device == entry.Device)
+        return relays.FirstOrDefault(relay => relay.Device == entry.Device)
             ?? relays.FirstOrDefault(relay => relay.MountPoint == mountPoint)
-            ?? throw new CommandException(
-                $"no relay of the cluster in {directory.Path} serves {mountPoint}: {advice}"));
+            ?? throw new CommandException($"no relay of the cluster in {directory.Path} serves {mountPoint}: {advice}");
     }
 
     private static string Choose(string? path, IReadOnlyList<string> mountPoints, Func<string, string> resolve)
@@ -93,9 +90,6 @@ internal static class MountFinder
             _ => $"{path} is not on a BFS drive; these are mounted: {mounted}",
         });
     }
-
-    private static IReadOnlyList<RunningRelay> RelaysOf(ClusterDirectory directory) =>
-        File.Exists(directory.ClusterFile) ? RunningRelay.All(directory, ClusterFile.Read(directory.ClusterFile)) : [];
 
     private static string WorkingDirectory()
     {

@@ -1,3 +1,4 @@
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Logging;
@@ -11,8 +12,15 @@ namespace BfsClient.Commands.Relays;
 internal sealed record RelayPlan(ClusterDirectory Directory, ClientId? Client, string MountPoint, MountOptions Mount,
     string OptionText)
 {
+    /// <summary>The log that all relays of the cluster share.</summary>
+    public string LogPath => Path.Combine(Directory.Clients, "relay.log");
+
+    /// <exception cref="CommandException">An option is unknown or malformed.</exception>
+    public static MountOptions ParseOptions(string text) =>
+        MountOptions.TryParse(text, out MountOptions options, out string error) ? options : throw UsageError.Of(error);
+
     /// <summary>A logger that writes to standard error.</summary>
-    /// <param name="file">The log that all relays of the cluster share, if standard error is redirected to it.</param>
+    /// <param name="file"><see cref="LogPath"/>, if standard error is redirected to it.</param>
     public ILogger CreateLogger(string? file) => new TextLogger(Console.Error,
         Mount.LogLevel ?? LogLevels.FromEnvironment() ?? LogLevels.Default, file is null ? null : new LogRotation(file))
     {

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
-using System.Security.Cryptography;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
@@ -19,6 +18,9 @@ internal static class RelayProcess
 {
     /// <summary>Of a relay that was unmounted and reports lost changes. A service must not mount again then.</summary>
     public const int LossExitCode = 4;
+
+    /// <summary>A mount's source in the mount table is this, followed by the cluster's directory.</summary>
+    public const string SourcePrefix = "bfs:";
 
     /// <summary>Most programs are woken and make their next system call within this, on virtual machines too.</summary>
     private const long LingerMicros = 100;
@@ -54,21 +56,21 @@ internal static class RelayProcess
                         change.Principal < 0 ? "" : $" of member {change.Principal}");
                 },
             };
+            ClientInfo self = config.FindClient(client)!;
             MountOptions mount = plan.Mount;
             if (OperatingSystem.IsWindows())
             {
-                mount = NameUser(mount, config.FindClient(client)!);
+                mount = NameUser(mount, self);
             }
             else if (mount.Source == new MountOptions().Source)
             {
-                mount = mount with { Source = SourceOf(plan.Directory) };
+                mount = mount with { Source = SourcePrefix + plan.Directory.Path };
             }
             var options = new RelayOptions(plan.MountPoint, mount)
             {
                 VolumeSerial = SerialOf(config),
-                Users = config.FindClient(client)!.AllowedUids,
-                Rights = config.FindClient(client) is { RootSquash: true } or { IsLimited: true }
-                    ? config.FindClient(client) : null,
+                Users = self.AllowedUids,
+                Rights = self.RootSquash || self.IsLimited ? self : null,
             };
             using var relay = new Relay(invoker, loop, options)
             {
@@ -94,9 +96,6 @@ internal static class RelayProcess
             Check(end);
         }
     }
-
-    /// <summary>The mount's source in the mount table, which names the cluster.</summary>
-    public static string SourceOf(ClusterDirectory directory) => "bfs:" + directory.Path;
 
     /// <summary>A client that is restricted to some users acts as the first, unless the options name one.</summary>
     private static MountOptions NameUser(MountOptions mount, ClientInfo client) =>

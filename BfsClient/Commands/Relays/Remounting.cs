@@ -21,14 +21,12 @@ internal static class Remounting
     public static void Remount(ClusterDirectory directory, string mountPoint, string words)
     {
         MountEntry? entry = MountTable.Find(mountPoint);
-        RunningRelay? relay = entry is null || !File.Exists(directory.ClusterFile) ? null
-            : RunningRelay.All(directory, ClusterFile.Read(directory.ClusterFile))
-                .FirstOrDefault(r => r.MountPoint == mountPoint);
-        if (relay is null)
+        if (entry is null
+            || RunningRelay.All(directory).FirstOrDefault(r => r.MountPoint == mountPoint) is not { } relay)
         {
             throw new CommandException($"no drive of a cluster in {directory.Path} is mounted on {mountPoint}");
         }
-        if (!FuseMount.Remount(entry!, Change(relay.Options, entry!.Flags, words), out string error))
+        if (!FuseMount.Remount(entry, Change(relay.Options, entry.Flags, words), out string error))
         {
             throw new CommandException(error);
         }

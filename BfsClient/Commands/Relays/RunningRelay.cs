@@ -7,15 +7,27 @@ namespace BfsClient.Commands.Relays;
 /// A relay on this machine. A status file beside its lock holds the mount point, the exit error, the mount options, and
 /// the drive's device number, which is empty before mounting and on Windows.
 /// </summary>
-internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint, string Options, string Device)
+internal sealed record RunningRelay(ClusterDirectory Directory, ClientId Client, int Pid, string MountPoint,
+    string Options, string Device)
 {
     private const string Died = "the relay died before it had ended in order: what was written last may be lost";
+    private const string NotMounted = "(not yet mounted)";
 
     /// <summary>The name of the snapshot that it has mounted; null for the live drive.</summary>
     public string? Snapshot => Options.Split(',').Select(option => option.Trim().Split('=', 2))
         .LastOrDefault(option => option is ["snapshot", _])?[1];
 
-    /// <summary>The relays of a cluster that run here.</summary>
+    public ControlEndpoint Endpoint => ControlEndpoint.Of(Directory, Client, Pid);
+
+    public bool HasExited => ProcessLock.HolderOf(Directory.ClientLock(Client)) != Pid;
+
+    /// <summary>The error with which it exited; empty after a clean exit.</summary>
+    public string ExitError => Lines(Directory, Client).ElementAtOrDefault(1) ?? Died;
+
+    /// <summary>None if the directory has no cluster.</summary>
+    public static IReadOnlyList<RunningRelay> All(ClusterDirectory directory) =>
+        File.Exists(directory.ClusterFile) ? All(directory, ClusterFile.Read(directory.ClusterFile)) : [];
+
     public static IReadOnlyList<RunningRelay> All(ClusterDirectory directory, ClusterConfig config)
     {
         var found = new List<RunningRelay>();
@@ -24,7 +36,7 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
             if (ProcessLock.HolderOf(directory.ClientLock(client.Id)) is { } pid)
             {
                 string[] lines = Lines(directory, client.Id);
-                found.Add(new RunningRelay(client.Id, pid, lines.ElementAtOrDefault(0) ?? "(not yet mounted)",
+                found.Add(new RunningRelay(directory, client.Id, pid, lines.ElementAtOrDefault(0) ?? NotMounted,
                     lines.ElementAtOrDefault(2) ?? "", lines.ElementAtOrDefault(3) ?? ""));
             }
         }
@@ -40,13 +52,6 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
     /// <param name="error">Empty after a clean exit.</param>
     public static void RecordExit(ClusterDirectory directory, ClientId client, string mountPoint, string error) =>
         File.WriteAllText(StatusPath(directory, client), Note(mountPoint, error));
-
-    /// <summary>The error with which a relay exited; empty after a clean exit.</summary>
-    public static string ExitErrorOf(ClusterDirectory directory, ClientId client) => Lines(directory, client) switch
-    {
-        [_, string error, ..] => error,
-        _ => Died,
-    };
 
     /// <summary>A line for each field. A line break within one is stored as NUL, which no path contains.</summary>
     private static string Note(params string[] fields) =>

@@ -29,7 +29,7 @@ internal static class ZombieRelays
             // While the relay has the device open, no other drive gets its number.
             FuseControl.Abort(relay.Device);
             bool hasExited = Busy.Until($"ending the killed relay of {mountPoint}",
-                () => ProcessLock.HolderOf(directory.ClientLock(relay.Client)) != relay.Pid, s_timeout, s_interval);
+                () => relay.HasExited, s_timeout, s_interval);
             if (!hasExited && MountTable.Find(mountPoint)?.Device == relay.Device)
             {
                 throw new CommandException($"the relay of {mountPoint} (process {relay.Pid}) was killed and cannot "

@@ -64,10 +64,7 @@ internal static class ServiceCommands
             string owner = Programs.OwnerOf(directory.Path);
             string[] mountPoints = [.. (parsed.GetValue(mounts) ?? []).Select(MountPoints.Resolve)];
             string words = parsed.GetValue(options)!;
-            if (!MountOptions.TryParse(words, out MountOptions mount, out string error))
-            {
-                throw UsageError.Of(error);
-            }
+            MountOptions mount = RelayPlan.ParseOptions(words);
             if (mountPoints.Length > 0 && mount.AllowOther && owner != "root" && !FuseHelper.AllowsOthers())
             {
                 // The service would fail in a loop, with the reason only in its log.

@@ -115,8 +115,7 @@ internal sealed class DriveConnection : IDisposable
             byte[][] operations = Encode(calls, _config.FindClient(relay.Client)!);
             try
             {
-                if (RelayControl.AskToInvoke(ControlEndpoint.Of(Directory, relay.Client, relay.Pid), operations,
-                    timeout) is { } replies)
+                if (RelayControl.AskToInvoke(relay.Endpoint, operations, timeout) is { } replies)
                 {
                     return replies;
                 }

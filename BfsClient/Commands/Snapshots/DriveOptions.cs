@@ -42,9 +42,9 @@ internal sealed class DriveOptions : IOptionGroup
         {
             return new DriveConnection(cluster);
         }
-        (ClusterDirectory directory, RunningRelay relay) = MountFinder.Find(mount, cluster);
-        return !isNamed || directory.Path == cluster.Path ? new DriveConnection(directory, relay.Client)
-            : throw UsageError.Of($"{mount} is of the cluster in {directory.Path}; leave out --cluster");
+        RunningRelay relay = MountFinder.Find(mount, cluster);
+        return !isNamed || relay.Directory.Path == cluster.Path ? new DriveConnection(relay.Directory, relay.Client)
+            : throw UsageError.Of($"{mount} is of the cluster in {relay.Directory.Path}; leave out --cluster");
     }
 
     private static string? ImpliedMount(ClusterDirectory usual, string? path)
