@@ -237,9 +237,7 @@ internal static class ClusterCommands
     {
         var processes = new ReplicaProcesses(directory, config);
         StartedForMount.Clear(directory);
-        IReadOnlyList<ReplicaId> stopped = Busy.While("stopping the replicas",
-            () => processes.Stop(processes.Local.Where(id => processes.PidOf(id) is not null
-            || processes.MonitorOf(id) is not null), Output.Say));
+        IReadOnlyList<ReplicaId> stopped = Busy.While("stopping the replicas", () => processes.StopAll(Output.Say));
         Output.Say(stopped.Count == 0
             ? "no replica of this cluster runs here"
             : $"stopped {Names(stopped)}; {(stopped.Count == 1 ? "its" : "their")} state is saved");

@@ -47,15 +47,15 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// </summary>
     public void ReportBlank(Action<string> say)
     {
-        ClusterStatus status = Ask(BlankTimeout);
+        ClusterStatus status = StatusSample.Ask(config, BlankTimeout);
         for (var watch = Stopwatch.StartNew(); IsUndecided() && watch.Elapsed < ResumeTimeout;)
         {
             Thread.Sleep(5 * PollMillis);
-            status = Ask(AnswerTimeout);
+            status = StatusSample.Ask(config, AnswerTimeout);
         }
-        if (StatusText.BlankAdvice(status) is { } advice)
+        if (AvailabilityChecks.Blank(status) is var (cause, remedy))
         {
-            say(advice);
+            say($"{cause}: {remedy}");
         }
 
         bool IsUndecided() => status.IsFirstStart || (status is { Reachable: 0 } or { Blank.Count: > 0 }
@@ -83,6 +83,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// are stopped again, so that nothing is left behind.
     /// </summary>
     /// <param name="keepGoing">Leave the others running, as long as they make a quorum.</param>
+    /// <param name="say">Called on several threads at once.</param>
     /// <param name="vote">The replicas resume voting even if they may have lost votes.</param>
     /// <returns>The replicas that were started; the others were running already.</returns>
     public IReadOnlyList<ReplicaId> Start(IEnumerable<ReplicaId> ids, bool keepGoing, Action<string> say,
@@ -106,15 +107,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             starting.Add(id);
         }
         bool lostPower = !vote && starting.Count == config.N && starting.Count(MayHaveLostVotes) > config.F;
-        var outputLock = new Lock();
-        void Say(string line)
-        {
-            lock (outputLock)
-            {
-                say(line);
-            }
-        }
-        string?[] problems = Task.WhenAll(starting.Select(id => Task.Run(() => StartAsync(id, Say, vote)))).GetAwaiter()
+        string?[] problems = Task.WhenAll(starting.Select(id => Task.Run(() => StartAsync(id, say, vote)))).GetAwaiter()
             .GetResult();
         string report = string.Join('\n', problems.Where(p => p is not null));
         List<ReplicaId> running = [.. starting.Where((_, i) => problems[i] is null)];
@@ -152,7 +145,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     {
         for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(10 * PollMillis))
         {
-            ClusterStatus status = Ask(AnswerTimeout);
+            ClusterStatus status = StatusSample.Ask(config, AnswerTimeout);
             if (status is { HasQuorum: true, ViewChanging: false } or { Blank.Count: > 0 })
             {
                 return false;
@@ -164,14 +157,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         }
     }
 
-    private ClusterStatus Ask(TimeSpan timeout)
-    {
-        MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, timeout).GetAwaiter().GetResult();
-        return new ClusterStatus(config, answers, answers);
-    }
+    private bool IsLocal(ReplicaInfo replica) => HasProcess(replica.Id) || LocalHosts.IsLocal(replica);
 
-    private bool IsLocal(ReplicaInfo replica) =>
-        (PidOf(replica.Id) ?? MonitorOf(replica.Id)) is not null || LocalHosts.IsLocal(replica);
+    private bool HasProcess(ReplicaId id) => (PidOf(id) ?? MonitorOf(id)) is not null;
 
     private bool MayHaveLostVotes(ReplicaId id)
     {
@@ -214,6 +202,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         string[] failures = [.. problems.OfType<string>()];
         return failures.Length == 0 ? stopping : throw new CommandException(string.Join('\n', failures));
     }
+
+    /// <inheritdoc cref="Stop"/>
+    public IReadOnlyList<ReplicaId> StopAll(Action<string> say) => Stop(Local.Where(HasProcess), say);
 
     /// <summary>
     /// Stops a replaced replica, whose state is not needed. Failing to save it is no error: the replica exits by itself
@@ -365,7 +356,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private async Task<string?> EndAsync(ReplicaId id)
     {
         string? problem = await StopAndWaitAsync(id).ConfigureAwait(false);
-        return (PidOf(id) ?? MonitorOf(id)) is null ? null : problem;
+        return HasProcess(id) ? problem : null;
     }
 
     private async Task<string?> RequestStopAsync(ReplicaId id)

@@ -48,8 +48,7 @@ internal sealed class ReplicaSupervisor(ClusterDirectory directory, ReplicaProce
                 restarted = Stopwatch.StartNew();
             }
         }
-        processes.Stop(processes.Local.Where(id => processes.MonitorOf(id) is not null
-            || processes.PidOf(id) is not null), Output.Say);
+        processes.StopAll(Output.Say);
         Output.Say("stopped the replicas; their state is saved");
     }
 

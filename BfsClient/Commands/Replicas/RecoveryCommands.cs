@@ -82,16 +82,14 @@ internal static class RecoveryCommands
         var processes = new ReplicaProcesses(directory, config);
         processes.RequireLocal(id);
         int? pid = processes.PidOf(id);
-        if (processes.MonitorOf(id) is null)
+        bool isMonitored = processes.MonitorOf(id) is not null;
+        if (pid is not null && !isMonitored)
         {
-            throw new CommandException(pid is null
-                ? $"replica {id.Value} does not run; start it: bfs replica start {id.Value}"
-                : $"replica {id.Value} (process {pid}) runs without its recovery monitor, which was killed; stop and "
-                    + $"start it: "
-                    + $"bfs replica stop {id.Value}; bfs replica start {id.Value}");
+            throw new CommandException($"replica {id.Value} (process {pid}) runs without its recovery monitor, which "
+                + $"was killed; stop and start it: bfs replica stop {id.Value}; bfs replica start {id.Value}");
         }
         // During a recovery's restart the replica does not run, but its monitor reports the recovery.
-        if (pid is null && LocalMonitors.Ask(directory, id, StatusTimeout) is not { RecoveringSince: not null })
+        if (pid is null && (!isMonitored || LocalMonitors.Ask(directory, id, StatusTimeout)?.RecoveringSince is null))
         {
             throw new CommandException($"replica {id.Value} does not run; start it: bfs replica start {id.Value}");
         }

@@ -7,8 +7,6 @@ internal sealed class Findings(string name)
 {
     private readonly List<(HealthLevel Level, string Cause, string Remedy)> _found = [];
 
-    public bool Any => _found.Count > 0;
-
     /// <summary>"replica 2", or "replicas 1, 2".</summary>
     public static string Replicas(IReadOnlyCollection<int> ids) =>
         (ids.Count == 1 ? "replica " : "replicas ") + string.Join(", ", ids);
@@ -21,7 +19,7 @@ internal sealed class Findings(string name)
     public void Fail(string cause, string remedy) => _found.Add((HealthLevel.Critical, cause, remedy));
 
     /// <summary>All findings as one result, or a pass.</summary>
-    public HealthCheck Or(string passed) => !Any ? new HealthCheck(name, HealthLevel.Ok, passed)
+    public HealthCheck Or(string passed) => _found.Count == 0 ? new HealthCheck(name, HealthLevel.Ok, passed)
         : new HealthCheck(name, _found.Max(f => f.Level), string.Join("; ", _found.Select(f => f.Cause)),
             string.Join("; ", _found.Select(f => f.Remedy).Distinct()));
 }

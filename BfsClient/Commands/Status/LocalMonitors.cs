@@ -5,7 +5,6 @@ using BfsCore.Hosting.Recovery;
 namespace BfsClient.Commands.Status;
 
 /// <summary>Queries the status of this machine's recovery monitors.</summary>
-[System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class LocalMonitors
 {
     /// <summary>The answers of the running monitors, by replica.</summary>
@@ -15,7 +14,7 @@ internal static class LocalMonitors
         var answers = new Dictionary<int, MonitorLine>();
         foreach (ReplicaInfo replica in config.Replicas)
         {
-            if (Ask(directory, replica.Id, timeout) is { } answer)
+            if (OperatingSystem.IsLinux() && Ask(directory, replica.Id, timeout) is { } answer)
             {
                 answers.Add(replica.Id.Value, answer);
             }
@@ -24,6 +23,7 @@ internal static class LocalMonitors
     }
 
     /// <summary>Null when there is no monitor, or it does not answer.</summary>
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
     public static MonitorLine? Ask(ClusterDirectory directory, ReplicaId id, TimeSpan timeout)
     {
         try

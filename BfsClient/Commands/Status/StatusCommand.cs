@@ -111,15 +111,13 @@ internal static class StatusCommand
         long? target = null;
         while (true)
         {
-            MonitorAnswer?[] answers =
-                MonitorClient.AskAllAsync(config, StatusSample.Timeout).GetAwaiter().GetResult();
-            var status = new ClusterStatus(config, answers, answers);
+            ClusterStatus status = StatusSample.Ask(config, StatusSample.Timeout);
             if (status.HasQuorum)
             {
                 target ??= status.CommittedByCorrect;
             }
             if (target is { } committed
-                && Array.TrueForAll(answers, a => a is { } known && ClusterStatus.TakesPart(known)
+                && status.Answers.All(a => a is { } known && ClusterStatus.TakesPart(known)
                 && known.LastCommitted >= committed))
             {
                 return true;

@@ -49,7 +49,7 @@ internal static class StatusSample
         IReadOnlyList<MonitorAnswer?> before = earlier?.Answers
             ?? MonitorClient.AskAllAsync(config, Timeout).GetAwaiter().GetResult();
         Thread.Sleep(interval);
-        IReadOnlyDictionary<int, MonitorLine> monitors = AskMonitors(directory, config);
+        IReadOnlyDictionary<int, MonitorLine> monitors = LocalMonitors.AskAll(directory, config, Timeout);
         Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, DetailTimeout);
         Task<ClockReport?[]> clocks = ClockProtocol.AskAllAsync(config, DetailTimeout);
         Task<MisbehaviorReport> misbehavior = MisbehaviorReport.AskAsync(directory, config, DetailTimeout);
@@ -65,6 +65,13 @@ internal static class StatusSample
             Clocks = new ClockSkew(config, clocks.GetAwaiter().GetResult()),
         };
         return status.Reachable == config.N ? status : ExplainSilence(directory, status.Noting(status.Reports));
+    }
+
+    /// <summary>Only the replicas' answers, without rates or details.</summary>
+    public static ClusterStatus Ask(ClusterConfig config, TimeSpan timeout)
+    {
+        MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, timeout).GetAwaiter().GetResult();
+        return new ClusterStatus(config, answers, answers);
     }
 
     private readonly record struct Sample(MonitorAnswer? Answer, TimeSpan After, BuildReport? Build,
@@ -122,12 +129,9 @@ internal static class StatusSample
         ClusterConfig config = status.Config;
         Task<HealthReport?[]> reports = Task.WhenAll(config.Replicas.Where(r => status.Reports[r.Id.Value] is not null)
             .Select(r => HealthProtocol.AskAsync(r, config.N, HealthProtocol.NoProbe, DetailTimeout)));
-        Dictionary<int, MonitorLine> monitors = AskMonitors(directory, config).ToDictionary(now => now.Key,
+        Dictionary<int, MonitorLine> monitors = LocalMonitors.AskAll(directory, config, Timeout).ToDictionary(
+            now => now.Key,
             now => status.Monitors.GetValueOrDefault(now.Key) is { RecoveringSince: not null } then ? then : now.Value);
         return status.Noting(reports.GetAwaiter().GetResult()) with { Monitors = monitors };
     }
-
-    private static IReadOnlyDictionary<int, MonitorLine> AskMonitors(ClusterDirectory directory,
-        ClusterConfig config) => OperatingSystem.IsLinux()
-        ? LocalMonitors.AskAll(directory, config, Timeout) : new Dictionary<int, MonitorLine>();
 }

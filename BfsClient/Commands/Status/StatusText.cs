@@ -88,10 +88,6 @@ internal static class StatusText
         return table;
     }
 
-    /// <summary>What to do when too many replicas are blank for a quorum; null if that is not so.</summary>
-    public static string? BlankAdvice(ClusterStatus status) =>
-        AvailabilityChecks.Blank(status) is var (cause, remedy) ? $"{cause}: {remedy}" : null;
-
     /// <summary>The worst first. Without a quorum, two others say nothing new.</summary>
     private static IReadOnlyList<HealthCheck> Failing(ClusterStatus status)
     {
