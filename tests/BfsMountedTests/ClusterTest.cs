@@ -1,4 +1,3 @@
-using BfsClient.Commands.Mounts;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -24,7 +23,7 @@ public abstract class ClusterTest : IDisposable
     private protected ClusterFixture Cluster =>
         _borrowed ?? (_own ??= new ClusterFixture { TakesFaults = _takesFaults, RunsCommandsInProcess = true });
 
-    private protected string RelayLog => File.ReadAllText(Path.Combine(Cluster.Files.Clients, MountCommand.LogName));
+    private protected string RelayLog => File.ReadAllText(Path.Combine(Cluster.Files.Clients, "relay.log"));
 
     public void Dispose()
     {

@@ -30,8 +30,7 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
             RequireNotLost(present, installed);
             Output.Say("this machine has joined already");
             // "bfs key" may have made a key for another purpose since.
-            if (!File.Exists(_pending.MemberKey)
-                || installed.PublicKey.Span.SequenceEqual(PendingKeys.TryReadPublic(_pending.MemberKey)))
+            if (!File.Exists(_pending.MemberKey) || PendingKeys.Holds(_pending.MemberKey, installed.PublicKey))
             {
                 _pending.RemoveAll();
             }
@@ -152,8 +151,7 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
             return false;
         }
         MemberChange? acceptance = members.FindAcceptance(offer.InvitationKey.Span);
-        if (acceptance is not null && PendingKeys.TryReadPublic(_pending.MemberKey) is { } own
-            && acceptance.PublicKey.Span.SequenceEqual(own))
+        if (acceptance is not null && PendingKeys.Holds(_pending.MemberKey, acceptance.PublicKey))
         {
             return true;
         }

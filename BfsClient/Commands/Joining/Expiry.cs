@@ -20,6 +20,9 @@ internal static class Expiry
                 $"--expires '{text}' is no duration of at most {MaxDays} days; write for example {Duration.Examples}");
     }
 
+    public static DateTime Of(MemberChange invitation) =>
+        DateTime.UnixEpoch.AddTicks(invitation.ExpiresNanos / TimeSpan.NanosecondsPerTick);
+
     /// <summary>In UTC: the machines may be in different time zones.</summary>
     public static string Text(DateTimeOffset time) =>
         time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture);

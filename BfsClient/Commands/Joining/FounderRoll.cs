@@ -98,8 +98,7 @@ internal sealed class FounderRoll(FoundingInvitation invitation, PendingJoin pen
             ? $"each machine makes one administrator's key, and {problem}. {StartOver}" : null;
     }
 
-    private bool IsOwn(FounderCard card) =>
-        card.ReplicaKey.AsSpan().SequenceEqual(PendingKeys.TryReadPublic(pending.Files.ReplicaKey(card.Replica)));
+    private bool IsOwn(FounderCard card) => PendingKeys.Holds(pending.Files.ReplicaKey(card.Replica), card.ReplicaKey);
 
     private string Name(FounderCard card) =>
         $"replica {card.Replica.Value} ({invitation.Plan.Hosts[card.Replica.Value]})";

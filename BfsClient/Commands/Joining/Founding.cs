@@ -65,8 +65,7 @@ internal sealed class Founding(ClusterDirectory directory, FoundingInvitation in
             return present;
         }
         ReplicaInfo[] own = placement.Among(invitation.Outline());
-        bool isCreator = PendingKeys.TryReadPublic(AdministratorKey) is { } key
-            && key.AsSpan().SequenceEqual(invitation.Administrator);
+        bool isCreator = PendingKeys.Holds(AdministratorKey, invitation.Administrator);
         if (own.Length == 0 && !isCreator)
         {
             throw Placement.NoHost(invitation.Outline());

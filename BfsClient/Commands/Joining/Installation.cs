@@ -43,7 +43,7 @@ internal sealed class Installation(ClusterDirectory directory)
         ? directory.ReplicaKey(new ReplicaId(principal)) : directory.ClientKey(new ClientId(principal));
 
     public bool HasKey(int principal, ReadOnlyMemory<byte> publicKey) =>
-        PendingKeys.TryReadPublic(KeyFileOf(principal)) is { } key && publicKey.Span.SequenceEqual(key);
+        PendingKeys.Holds(KeyFileOf(principal), publicKey);
 
     public void PutKey(string pendingKey, string keyFile)
     {

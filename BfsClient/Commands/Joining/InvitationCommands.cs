@@ -134,7 +134,7 @@ internal static class InvitationCommands
             table.AddRow($"{one.Principal}", IsForReplica(one) ? "replica" : "client",
                 UserText.Markup(IsForReplica(one) ? one.Host : one.Name), IsForReplica(one) ? $"UDP port {one.Port}"
                     : $"may act as {ChangeText.Rights(one.AllowedUids, one.AllowedGids, one.RootSquash)}",
-                one.HasExpired(nowNanos) ? "expired" : ChangeText.Expiry(one));
+                one.HasExpired(nowNanos) ? "expired" : Expiry.Text(Expiry.Of(one)));
         }
         Output.Rich.Write(table);
     }
@@ -149,7 +149,7 @@ internal static class InvitationCommands
         ["uids"] = new JsonArray([.. one.AllowedUids.Select(id => JsonValue.Create(id))]),
         ["gids"] = new JsonArray([.. one.AllowedGids.Select(id => JsonValue.Create(id))]),
         ["rootSquash"] = one.RootSquash,
-        ["expires"] = DateTime.UnixEpoch.AddTicks(one.ExpiresNanos / TimeSpan.NanosecondsPerTick),
+        ["expires"] = Expiry.Of(one),
         ["expired"] = one.HasExpired(nowNanos),
     };
 

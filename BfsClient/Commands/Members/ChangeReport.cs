@@ -38,7 +38,7 @@ internal static class ChangeReport
     {
         string keyFile = directory.ReplicaKey(new ReplicaId(change.Principal));
         string start = $"bfs replica start {change.Principal}";
-        if (!Holds(keyFile, change))
+        if (!PendingKeys.Holds(keyFile, change.PublicKey))
         {
             return $"{NewAddress(change)} {ForKeyElsewhere(members, change)}";
         }
@@ -52,13 +52,11 @@ internal static class ChangeReport
     private static string OfClient(ClusterDirectory directory, ClusterConfig members, MemberChange change)
     {
         string keyFile = directory.ClientKey(new ClientId(change.Principal));
-        return $"added client {change.Principal}. " + (!Holds(keyFile, change) ? ForKeyElsewhere(members, change)
+        return $"added client {change.Principal}. " + (!PendingKeys.Holds(keyFile, change.PublicKey)
+            ? ForKeyElsewhere(members, change)
             : $"To mount the drive on another machine copy cluster.json and members/ there, and move {keyFile} there");
     }
 
     private static string ForKeyElsewhere(ClusterConfig members, MemberChange change) =>
         $"Run this on the machine that made its key; it holds no secret:\n{InvitationText.ForOwnKey(members, change)}";
-
-    private static bool Holds(string keyFile, MemberChange change) =>
-        PendingKeys.TryReadPublic(keyFile) is { } key && change.PublicKey.Span.SequenceEqual(key);
 }

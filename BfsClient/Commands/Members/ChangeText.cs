@@ -1,4 +1,4 @@
-using System.Globalization;
+using BfsClient.Commands.Joining;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
@@ -73,11 +73,6 @@ internal static class ChangeText
             + (groups.Count == 0 ? "" : " in groups " + string.Join(", ", groups)))
         + (rootSquash ? ", but not root" : "");
 
-    /// <summary>An invitation's expiry, in UTC: signers may be in different time zones.</summary>
-    public static string Expiry(MemberChange invitation) => DateTime.UnixEpoch
-        .AddTicks(invitation.ExpiresNanos / TimeSpan.NanosecondsPerTick)
-        .ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture);
-
     private static string NameOf(ClusterConfig members, ClientId client) =>
         members.ClientIndex(client) is >= 0 and var index ? $" \"{UserText.Of(members.Clients[index].Name)}\"" : "";
 
@@ -104,7 +99,7 @@ internal static class ChangeText
             change.Kind == ChangeKind.Address ? "the replica counts as failed until it runs there" : null,
             change.Kind == ChangeKind.Size ? "a drive never shrinks again" : null,
             change.Kind == ChangeKind.Invitation
-                ? $"whoever has the invitation's text can use it once, until {Expiry(change)}" : null,
+                ? $"whoever has the invitation's text can use it once, until {Expiry.Text(Expiry.Of(change))}" : null,
             change.Revokes ? "its programs get \"Permission denied\" at once, it loses its locks and unsent changes, "
                 + "and this cannot be undone" : null,
         ];

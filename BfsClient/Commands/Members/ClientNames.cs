@@ -51,5 +51,5 @@ internal static class ClientNames
     private static bool AreSame(string one, string other) =>
         one.Trim().Equals(other.Trim(), StringComparison.OrdinalIgnoreCase);
 
-    private static CommandException Refusal(string problem) => new($"{problem}: see bfs client list") { ExitCode = 2 };
+    private static CommandException Refusal(string problem) => UsageError.Of($"{problem}: see bfs client list");
 }

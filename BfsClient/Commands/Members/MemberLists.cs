@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using BfsClient.Commands.Joining;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -27,7 +28,7 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
             table.AddRow($"{client.Id.Value}", UserText.Markup(client.Name),
                 client.IsRevoked ? "nobody: it was revoked"
                     : ChangeText.Rights(client.AllowedUids, client.AllowedGids, client.RootSquash),
-                invitation is not null ? $"invited until {ChangeText.Expiry(invitation)}" : key);
+                invitation is not null ? $"invited until {Expiry.Text(Expiry.Of(invitation))}" : key);
         }
         Output.Rich.Write(table);
     }
@@ -100,8 +101,7 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
         ["gids"] = new JsonArray([.. row.Client.AllowedGids.Select(id => JsonValue.Create(id))]),
         ["rootSquash"] = row.Client.RootSquash,
         ["keyIsHere"] = row.KeyIsHere,
-        ["invitedUntil"] = row.Invitation is { } open
-            ? DateTime.UnixEpoch.AddTicks(open.ExpiresNanos / TimeSpan.NanosecondsPerTick) : null,
+        ["invitedUntil"] = row.Invitation is { } open ? Expiry.Of(open) : null,
     };
 
     private static void Print(JsonObject json) => Console.Out.WriteLine(json.ToJsonString());

@@ -110,6 +110,9 @@ internal static partial class PendingKeys
         return key;
     }
 
+    public static bool Holds(string keyFile, ReadOnlyMemory<byte> publicKey) =>
+        TryReadPublic(keyFile) is { } key && publicKey.Span.SequenceEqual(key);
+
     private static bool IsInForce(ClusterDirectory directory, ClusterConfig members, string keyFile, byte[] key) =>
         keyFile == directory.AdministratorKey ? members.Administrators.IndexOf(key) >= 0
         : members.Replicas.Any(r => keyFile == directory.ReplicaKey(r.Id) && r.PublicKey.Span.SequenceEqual(key))

@@ -43,5 +43,5 @@ internal static class Proposal
         MemberChange.TryParse(bytes, out MemberChange change) ? change : throw Unreadable();
 
     private static CommandException Unreadable() =>
-        new("this build cannot read the proposal: it may be of a later release") { ExitCode = 2 };
+        UsageError.Of("this build cannot read the proposal: it may be of a later release");
 }

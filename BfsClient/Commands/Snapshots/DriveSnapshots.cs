@@ -88,22 +88,10 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
         return ended with { Report = reported.Report };
     }
 
-    public void CancelRestore()
-    {
-        if (invoke(Restore(0, "", RestoreOptions.None)).Status is not Errno.Ok and var error)
-        {
-            throw SnapshotErrors.Of(error);
-        }
-    }
+    public void CancelRestore() => SnapshotErrors.RequireOk(invoke(Restore(0, "", RestoreOptions.None)));
 
     /// <summary>Waits until all that the replicas have executed is on their disks.</summary>
-    public void Sync()
-    {
-        if (invoke(DriveCall.On(FileOp.Fsync, SnapshotWire.Directory)).Status is not Errno.Ok and var error)
-        {
-            throw SnapshotErrors.Of(error);
-        }
-    }
+    public void Sync() => SnapshotErrors.RequireOk(invoke(DriveCall.On(FileOp.Fsync, SnapshotWire.Directory)));
 
     private static void RequireRestore(SnapshotList list, uint undo)
     {
@@ -182,8 +170,7 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
             }));
             if (reply.Status != Errno.ENOSYS || watch.Elapsed > s_agreeTime)
             {
-                return reply.Status == Errno.Ok ? SnapshotList.Read(reply.Reader)
-                    : throw SnapshotErrors.Of(reply.Status);
+                return SnapshotList.Read(SnapshotErrors.RequireOk(reply).Reader);
             }
         }
     }

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Snapshots;
@@ -13,6 +14,8 @@ internal static class SnapshotErrors
     /// <summary>For a restore, whose source must stay.</summary>
     public static string MakeSpaceFor(string source) =>
         $"{RemoveNewFiles}, restore a smaller PATH, or {Enlarge}. Keep the snapshot \"{source}\": it has your files";
+
+    public static RawReply RequireOk(RawReply reply) => reply.Status == Errno.Ok ? reply : throw Of(reply.Status);
 
     public static CommandException OfCreate(Errno error, string name) => error == Errno.EEXIST
         ? Failure(error, $"there is a snapshot \"{name}\" already; choose another name") : Of(error);

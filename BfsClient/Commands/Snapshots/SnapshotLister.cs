@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using BfsClient.Commands.Activity;
+using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting;
 using BfsCore.Hosting.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
@@ -28,8 +28,7 @@ internal sealed class SnapshotLister(DriveConnection drive)
     private bool _asksHosts = !drive.HasClientKey
         || (drive.MountPoints.Count == 0 && File.Exists(drive.Directory.AdministratorKey));
 
-    private ClusterConfig Members => field ??= MembershipClient
-        .FollowAsync(drive.Directory, ClusterFile.Read(drive.Directory.ClusterFile)).GetAwaiter().GetResult();
+    private ClusterConfig Members => field ??= CurrentMembers.Read(drive.Directory);
 
     private SessionTicket? Ticket => field ??= MemberTickets.CreateWithAnyKey(drive.Directory, Members);
 

@@ -172,8 +172,7 @@ internal static class SnapshotRestoreCommand
             return;
         }
         RawReply reply = drive.Invoke(DriveCall.On(FileOp.Statfs, FileHandle.Root));
-        long available = reply.Status == Errno.Ok ? AvailableBytes(reply.Reader)
-            : throw SnapshotErrors.Of(reply.Status);
+        long available = AvailableBytes(SnapshotErrors.RequireOk(reply).Reader);
         var diff = new TreeDiff(drive.Invoke);
         diff.Run(source.Root, FileHandle.Root, path);
         if (diff.Differences.Sum(difference => difference.OldBytes) is var needed && needed > available)

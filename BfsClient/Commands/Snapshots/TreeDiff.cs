@@ -95,11 +95,7 @@ internal sealed class TreeDiff
     /// <summary>Null if the path does not exist, or this user may not reach it.</summary>
     private FileAttributes? Find(FileHandle root, string path)
     {
-        RawReply found = _invoke([DriveCall.On(FileOp.GetAttr, root)])[0];
-        if (found.Status != Errno.Ok)
-        {
-            throw SnapshotErrors.Of(found.Status);
-        }
+        RawReply found = SnapshotErrors.RequireOk(_invoke([DriveCall.On(FileOp.GetAttr, root)])[0]);
         foreach (string name in path.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
             if (found.Status == Errno.Ok)
