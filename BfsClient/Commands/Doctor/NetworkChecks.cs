@@ -69,7 +69,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
             if (!probes[0].Answers)
             {
                 return Finding.Attention(check, $"{where} answers at {address}, but not at {probes[0].Address}",
-                    "let UDP through to that address, or remove it from the name");
+                    "let UDP and TCP through to that address, or remove it from the name");
             }
             return MtuTo(address) is < MinMtu and var mtu
                 ? Finding.Attention(check, $"{where}: packets on the way have at most {mtu} bytes",
@@ -79,8 +79,8 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
         if (!LocalHosts.IsLocal(replica))
         {
             return new Finding(check, condition, $"{where} does not answer",
-                $"see there whether it runs (bfs status), and let UDP port {replica.Port} through the firewalls"
-                + (!File.Exists(directory.ReplicaKey(replica.Id)) ? ""
+                $"see there whether it runs (bfs status), and let UDP and TCP port {replica.Port} through the "
+                + "firewalls" + (!File.Exists(directory.ReplicaKey(replica.Id)) ? ""
                     : $"; if that is this machine, behind NAT: bfs replica listen {replica.Id.Value} 0.0.0.0"));
         }
         if (replica.Listen is { } listen && !ReplicaAddresses.CanBind(listen.Address))

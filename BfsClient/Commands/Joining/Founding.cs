@@ -146,7 +146,7 @@ internal sealed class Founding(ClusterDirectory directory, FoundingInvitation in
         {
             int first = Array.FindIndex(found, other => other.Intersect(found[i]).Any());
             string twin = first >= 0 && first < i ? $" (the same address as replica {first})" : "";
-            say($"  replica {i}: {replica.Host}, UDP port {replica.Port}"
+            say($"  replica {i}: {replica.Host}, UDP and TCP port {replica.Port}"
                 + (Array.Exists(own, r => r.Id == replica.Id) ? " (this machine)" : twin));
         }
     }

@@ -147,7 +147,7 @@ internal sealed class InitCommand
             ? $"made an unreplicated server in {directory.Path}: {ByteSize.Text(config.ServiceStateBytes)}, UDP port "
                 + $"{plan.BasePort}"
             : $"made a cluster in {directory.Path}: {config.N} replicas, {config.F} of which may fail, "
-                + $"{ByteSize.Text(config.ServiceStateBytes)}, UDP ports {plan.BasePort} to "
+                + $"{ByteSize.Text(config.ServiceStateBytes)}, UDP and TCP ports {plan.BasePort} to "
                 + $"{plan.BasePort + config.N - 1}");
         FaultModelText.SayCaveat(config, Output.Say);
         if (LocalHosts.Unresolved(plan.Hosts) is { Length: > 0 } unknown)

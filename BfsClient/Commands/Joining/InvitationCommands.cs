@@ -132,7 +132,8 @@ internal static class InvitationCommands
         foreach (MemberChange one in open)
         {
             table.AddRow($"{one.Principal}", IsForReplica(one) ? "replica" : "client",
-                UserText.Markup(IsForReplica(one) ? one.Host : one.Name), IsForReplica(one) ? $"UDP port {one.Port}"
+                UserText.Markup(IsForReplica(one) ? one.Host : one.Name),
+                IsForReplica(one) ? $"UDP and TCP port {one.Port}"
                     : $"may act as {ChangeText.Rights(one.AllowedUids, one.AllowedGids, one.RootSquash)}",
                 one.HasExpired(nowNanos) ? "expired" : Expiry.Text(Expiry.Of(one)));
         }

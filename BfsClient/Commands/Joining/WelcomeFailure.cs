@@ -17,7 +17,8 @@ internal static class WelcomeFailure
             { } state => Of(state),
             null => "no replica has supplied the cluster's members:\n" + string.Concat(results.Select(result =>
                     $"  {result.Contact.Host}, UDP port {result.Contact.Port}: {Outcome(result)}\n").Order())
-                + "Check that the replicas run and that no firewall blocks these ports, then run the command again",
+                + "Check that the replicas run and that these ports are open for UDP and TCP, then run the command "
+                + "again",
         };
 
     public static string Of(WelcomeState state) => state switch

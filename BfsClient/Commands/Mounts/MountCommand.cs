@@ -177,7 +177,8 @@ internal static class MountCommand
             throw new CommandException(
                 $"only {answering} of {config.N} replicas answer, and {config.Quorum} are needed; "
                 + (OperatingSystem.IsWindows() || !config.Replicas.Any(LocalHosts.IsLocal)
-                    ? "see on their machines whether they run (bfs status), and whether a firewall stops UDP between"
+                    ? "see on their machines whether they run (bfs status), and whether their ports are open for UDP "
+                        + "and TCP"
                     : $"start them: bfs cluster start --cluster {plan.Directory.Path}"));
         }
         PendingKeys.Settle(plan.Directory, config);

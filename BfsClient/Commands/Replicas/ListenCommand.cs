@@ -48,7 +48,7 @@ internal static class ListenCommand
     }
 
     private static string Describe(ReplicaInfo replica) => $"replica {replica.Id.Value} is reached at {replica.Host}, "
-        + $"UDP port {replica.Port}, and listens {(replica.Listen is { } listen ? $"on {listen}" : "there")}";
+        + $"UDP and TCP port {replica.Port}, and listens {(replica.Listen is { } listen ? $"on {listen}" : "there")}";
 
     private static IPEndPoint Check(ClusterDirectory directory, ClusterConfig config, ReplicaInfo replica, string text)
     {

@@ -46,7 +46,7 @@ internal static class MoveCommand
         (host, port) = (host ?? before.Host, port ?? before.Port);
         if (host.Equals(before.Host, StringComparison.OrdinalIgnoreCase) && port == before.Port)
         {
-            Output.Say($"replica {id.Value} is at {before.Host}, UDP port {port} already");
+            Output.Say($"replica {id.Value} is at {before.Host}, UDP and TCP port {port} already");
             return;
         }
         changes.Report(changes.Make(ChangeOf.Address(id, host, port.Value)));

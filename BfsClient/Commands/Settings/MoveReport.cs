@@ -18,7 +18,7 @@ internal static class MoveReport
     public static string Of(ReplicaInfo replica)
     {
         int id = replica.Id.Value;
-        return $"replica {id} is at {UserText.Of(replica.Host)}, UDP port {replica.Port} from now on"
+        return $"replica {id} is at {UserText.Of(replica.Host)}, UDP and TCP port {replica.Port} from now on"
             + (Returns(replica)
                 ? ", and answers there"
                 : ", but does not answer there yet. If that is another machine, stop the replica, copy cluster.json "

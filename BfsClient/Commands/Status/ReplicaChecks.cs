@@ -137,7 +137,7 @@ internal static class ReplicaChecks
     }
 
     private static string NetworkRemedy(ClusterStatus status) =>
-        "let UDP through between their machines; bfs doctor on each tests that"
+        "let UDP and TCP through between their machines; bfs doctor on each tests that"
         + (status.Answers.Any(a => a is { } known && (known.CutFrom | known.CutTo) != 0)
             ? ". A test has cut links: bfs fault heal" : "");
 }
