@@ -12,7 +12,7 @@ public sealed class CachedAppendTests : IDisposable
 
     private static readonly int s_page = Environment.SystemPageSize;
 
-    private readonly LoopMount _fixture = new(timers: false);
+    private readonly LoopMount _fixture = new();
     private readonly TestKernel _kernel;
     private readonly FileHandle _file;
 

@@ -151,9 +151,7 @@ public class ChangedDirectoriesTests
     {
         using LoopMount fixture = new(attributeMicros: attributeMicros);
         fixture.Create("a");
-        Thread.Sleep(10);
-        fixture.Loop.Post(() => { });
-        fixture.Loop.RunOnce();
+        fixture.Turn(afterMicros: 10_000);
         AssertAsked(fixture, Root);
     }
 

@@ -222,12 +222,7 @@ public class FileOperationsTests
         _ = fixture.Files.WriteAsync(file, 0, [1], true);
         _ = fixture.Files.WriteAsync(file, Piece, Filled(4096, 2), true);
         _ = fixture.Files.WriteAsync(file, 3 * Piece, Filled(4096, 3), true);
-        bool ended = false;
-        fixture.Loop.AddTimer(TimeSpan.FromSeconds(20), () => ended = true);
-        while (!ended && fixture.Stack.DirtyBytes > 0)
-        {
-            fixture.Loop.RunOnce();
-        }
+        fixture.RunUntil(() => fixture.Stack.DirtyBytes == 0);
         Assert.Equal([1, 4096, 4096], fixture.Client.Writes.Select(w => w.Length));
     }
 
@@ -251,7 +246,7 @@ public class FileOperationsTests
     [Fact]
     public void An_fsync_makes_earlier_writes_to_other_files_durable()
     {
-        using LoopMount fixture = new(timers: false);
+        using LoopMount fixture = new();
         (OpenFile synced, OpenFile other) = (fixture.Create("synced"), fixture.Create("other"));
         fixture.Wait(fixture.Files.WriteAsync(other, 0, new byte[4096], true));
         Assert.Empty(fixture.Client.Writes);

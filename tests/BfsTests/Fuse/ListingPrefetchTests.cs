@@ -11,15 +11,13 @@ public sealed class ListingPrefetchTests : IDisposable
 {
     private static readonly Caller Somebody = new(Uid: 7, Gid: 7);
 
-    private readonly LoopMount _fixture;
-    private long _nowMicros = 1;
+    private readonly LoopMount _fixture = new();
 
     public ListingPrefetchTests()
     {
-        _fixture = new LoopMount(clock: () => _nowMicros);
         // So that the root directory is not cached.
         _fixture.Files.Release(_fixture.Create("a"));
-        _nowMicros += 2_000_000;
+        _fixture.NowMicros += 2_000_000;
     }
 
     public void Dispose() => _fixture.Dispose();
@@ -76,7 +74,7 @@ public sealed class ListingPrefetchTests : IDisposable
     {
         OpenFile root = Open();
         Attributes();
-        _nowMicros += 1_000_000;
+        _fixture.NowMicros += 1_000_000;
         Asks(() => Assert.Equal(". .. a", Names(root)), FileOp.Readdir);
     }
 
@@ -109,7 +107,7 @@ public sealed class ListingPrefetchTests : IDisposable
     {
         AttributeChange change = new(SetAttrMask.Mode, 0x1C9, 0, 0, 0, 0, 0);
         Assert.False(_fixture.Wait(_fixture.Files.SetAttrAsync(LoopMount.Root, FileHandle.Root, change)).Failed);
-        _nowMicros += 2_000_000;
+        _fixture.NowMicros += 2_000_000;
         _fixture.Files.OpenDirectory(Somebody, FileHandle.Root);
         Asks(() => Assert.Equal(0x41C9u, Attributes(Somebody).Mode), FileOp.Readdir, FileOp.GetAttr);
     }
@@ -131,7 +129,7 @@ public sealed class ListingPrefetchTests : IDisposable
             _fixture.Files.Release(_fixture.Wait(_fixture.Files.CreateAsync(LoopMount.Root, directory, name,
                 0x1A4, OpenMode.ReadWrite)).Value);
         }
-        _nowMicros += 2_000_000;
+        _fixture.NowMicros += 2_000_000;
         return directory;
     }
 

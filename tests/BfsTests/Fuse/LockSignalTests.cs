@@ -22,7 +22,7 @@ public sealed class LockSignalTests : IDisposable
     public LockSignalTests()
     {
         _other = new(drive: _drive);
-        _fixture = new(drive: _drive, client: 1, timers: false);
+        _fixture = new(drive: _drive, client: 1);
         Assert.Equal(Errno.Ok, _other.Wait(_other.Stack.StartAsync()));
         _there = _other.Create("f");
         _kernel = new TestKernel(_fixture, later: _later.Add);

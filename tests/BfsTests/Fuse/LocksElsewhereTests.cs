@@ -39,13 +39,7 @@ public sealed class LocksElsewhereTests : IDisposable
     private void Share()
     {
         _fixture.HasDelegation = false;
-        _fixture.Wait(ShareLocksAsync());
-    }
-
-    private async Task<bool> ShareLocksAsync()
-    {
-        await _fixture.Stack.LockRenewer.PrepareDelegationReturnAsync();
-        return true;
+        _fixture.Wait(_fixture.Stack.LockRenewer.PrepareDelegationReturnAsync());
     }
 
     [Fact]
@@ -162,10 +156,7 @@ public sealed class LocksElsewhereTests : IDisposable
         Assert.All(files, file => Assert.Equal(Errno.Ok, Lock(_fixture, file)));
         _fixture.Timers.Single(timer => timer.Time == TimeSpan.FromSeconds(10)).Action();
         _fixture.Files.Release(files[^1]);
-        while (_fixture.Stack.OpenInodes == files.Length)
-        {
-            _fixture.Loop.RunOnce();
-        }
+        _fixture.RunUntil(() => _fixture.Stack.OpenInodes != files.Length);
         Assert.Equal(Errno.Ok, Lock(_fixture, Open(_fixture, files[^1].Handle)));
         _fixture.Settle();
         Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, files[^1].Handle)));

@@ -4,22 +4,27 @@ using BfsCore.Hosting;
 
 namespace BfsTests.Fuse;
 
-/// <summary>A mount without a lease, on an event loop that the test runs on its own thread.</summary>
+/// <summary>
+/// A mount without a lease, on an event loop that the test runs on its own thread. Its time is virtual: it moves only
+/// when the test moves it, or waits for something that nothing but a timer can bring about.
+/// </summary>
 internal sealed class LoopMount : IDisposable
 {
     public static readonly Caller Root = new(0, 0);
 
+    private readonly PriorityQueue<Action, (long Micros, int Order)> _due = new();
     private readonly bool _ownsDrive;
+    private int _order;
 
     /// <param name="drive">Null: it has one of its own.</param>
     public LoopMount(bool strict = false, int slots = 64, long attributeMicros = 1_000_000, long timeoutMicros = 0,
-        TestDrive? drive = null, int client = 0, Func<long>? clock = null, bool timers = true,
-        long? maxDataBytes = null, int maxInodes = 1 << 17)
+        TestDrive? drive = null, int client = 0, long nowMicros = 1, long? maxDataBytes = null,
+        int maxInodes = 1 << 17)
     {
         (Drive, _ownsDrive) = (drive ?? new TestDrive(TestDrive.SmallBytes), drive is null);
         Client = Drive[client];
-        Invoker = new TestInvoker(Loop, Client, slots, turns: 2, timeoutMicros, clock);
-        clock ??= () => Loop.Now.MonotonicMicros;
+        NowMicros = nowMicros;
+        Invoker = new TestInvoker(Loop, Client, slots, turns: 2, timeoutMicros, () => NowMicros, After);
         MountStackOptions options = new(attributeMicros, strict, Root)
         {
             MaxInodes = maxInodes,
@@ -27,18 +32,21 @@ internal sealed class LoopMount : IDisposable
             RoundTripMicros = () => RoundTripMicros,
             HasDelegation = () => HasDelegation,
         };
-        Stack = new MountStack(Invoker, options, clock,
+        Stack = new MountStack(Invoker, options, () => NowMicros,
             (time, action) =>
             {
                 Timers.Add((time, action));
-                if (timers)
-                {
-                    Loop.AddTimer(time, action);
-                }
+                After(time, action);
             }, new TestLog().Add);
     }
 
     public EventLoop Loop { get; } = new();
+
+    /// <summary>Setting it runs no timer.</summary>
+    public long NowMicros { get; set; }
+
+    /// <summary>For a loop that runs beside the test, and so cannot tell when only a timer is awaited.</summary>
+    public bool HasRealTimers { get; init; }
 
     /// <summary>The timers that the mount has set, in that order.</summary>
     public List<(TimeSpan Time, Action Action)> Timers { get; } = [];
@@ -54,6 +62,16 @@ internal sealed class LoopMount : IDisposable
     /// <summary>Locks and heartbeats behave as under the delegation.</summary>
     public bool HasDelegation { get; set; }
 
+    public void After(TimeSpan time, Action action)
+    {
+        if (HasRealTimers)
+        {
+            Loop.AddTimer(time, action);
+            return;
+        }
+        _due.Enqueue(action, (NowMicros + (time.Ticks / TimeSpan.TicksPerMicrosecond), _order++));
+    }
+
     /// <summary>Runs the loop until the call has its result.</summary>
     public T Wait<T>(ValueTask<T> pending) => Wait(pending.AsTask());
 
@@ -63,12 +81,38 @@ internal sealed class LoopMount : IDisposable
         return task.GetAwaiter().GetResult();
     }
 
-    /// <summary>Runs the loop until a condition holds.</summary>
+    public void Wait(ValueTask pending)
+    {
+        Task task = pending.AsTask();
+        RunUntil(() => task.IsCompleted);
+        task.GetAwaiter().GetResult();
+    }
+
+    /// <summary>Runs the loop until a condition holds, for at most 20 s of the mount's time.</summary>
     public void RunUntil(Func<bool> condition)
     {
-        while (!condition())
+        for (long end = NowMicros + 20_000_000; !condition();)
         {
-            Loop.RunOnce();
+            if (Invoker.InTransit > 0)
+            {
+                Loop.RunOnce();
+                continue;
+            }
+            Assert.True(_due.TryPeek(out _, out var next) && next.Micros <= end, "it never happens");
+            NowMicros = Math.Max(NowMicros, next.Micros);
+            _due.Dequeue()();
+        }
+    }
+
+    /// <summary>Lets time pass, and then runs one turn of the loop and the timers that are due.</summary>
+    public void Turn(long afterMicros = 0)
+    {
+        NowMicros += afterMicros;
+        Loop.Post(() => { });
+        Loop.RunOnce();
+        while (_due.TryPeek(out _, out var next) && next.Micros <= NowMicros)
+        {
+            _due.Dequeue()();
         }
     }
 

@@ -72,9 +72,7 @@ public class OpenContentTests
         FileHandle file = NewFile(fixture, 100);
         OpenFile opened = Open(fixture, file);
         fixture.Drive.ChangeElsewhere(file, Pattern(50));
-        Thread.Sleep(10);
-        fixture.Loop.Post(() => { });
-        fixture.Loop.RunOnce();
+        fixture.Turn(afterMicros: 10_000);
         Assert.Equal(50, Read(fixture, opened, 0, new byte[200]));
     }
 
@@ -140,14 +138,12 @@ public class OpenContentTests
     [Fact]
     public void A_truncation_that_times_out_invalidates_the_data()
     {
-        long nowMicros = 0;
-        using LoopMount fixture = new(timeoutMicros: 20_000, clock: () => nowMicros);
+        using LoopMount fixture = new(timeoutMicros: 20_000);
         FileHandle file = NewFile(fixture, 100);
         OpenFile opened = Open(fixture, file);
         fixture.Invoker.Held = true;
         AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, 10, 0, 0);
         var truncating = fixture.Files.SetAttrAsync(LoopMount.Root, file, cut);
-        nowMicros += 20_000;
         Assert.Equal(Errno.EIO, fixture.Wait(truncating).Error);
         fixture.Invoker.ExecuteAll();
         fixture.Invoker.Held = false;

@@ -12,12 +12,11 @@ public sealed class OpenElsewhereTests : IDisposable
     private readonly TestDrive _drive = new();
     private readonly LoopMount _fixture;
     private readonly LoopMount _other;
-    private long _nowMicros;
 
     public OpenElsewhereTests()
     {
         _other = new(drive: _drive);
-        _fixture = new(drive: _drive, client: 1, clock: () => _nowMicros, timers: false);
+        _fixture = new(drive: _drive, client: 1);
     }
 
     public void Dispose()
@@ -35,7 +34,7 @@ public sealed class OpenElsewhereTests : IDisposable
     /// <summary>Ten seconds later.</summary>
     private void Pass()
     {
-        _nowMicros += 10_000_000;
+        _fixture.NowMicros += 10_000_000;
         Action[] due = [.. _fixture.Timers.Where(t => t.Time == TimeSpan.FromSeconds(10)).Select(t => t.Action)];
         _fixture.Timers.Clear();
         Array.ForEach(due, a => a());
@@ -65,7 +64,7 @@ public sealed class OpenElsewhereTests : IDisposable
     [Fact]
     public void A_file_opened_late_after_the_last_heartbeat_does_not_wait_for_the_next()
     {
-        _nowMicros += 19_000_000;
+        _fixture.NowMicros += 19_000_000;
         Open(_other.Create("f").Handle);
         Assert.Equal(1, Said);
     }
@@ -78,7 +77,7 @@ public sealed class OpenElsewhereTests : IDisposable
         _fixture.Invoker.Held = true;
         for (int i = 0; i < 5; i++)
         {
-            _nowMicros += 10_000_000;
+            _fixture.NowMicros += 10_000_000;
             _fixture.Timers[^1].Action();
         }
         Assert.Equal(1, Said);
@@ -96,12 +95,12 @@ public sealed class OpenElsewhereTests : IDisposable
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         OpenFile open = Open(created.Handle);
         Assert.Equal(Errno.Ok, _other.Wait(_other.Files.UnlinkAsync(LoopMount.Root, FileHandle.Root, "f"u8)));
-        _nowMicros += 2_000_000;
+        _fixture.NowMicros += 2_000_000;
         byte[] text = new byte[10];
         Assert.Equal(4, _fixture.Wait(_fixture.Files.ReadAsync(open, 0, text, null)).Value);
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.GetAttrAsync(LoopMount.Root, open.Handle)).Error);
         Assert.True(Open(created.Handle).WasRemoved);
-        _nowMicros += 2_000_000;
+        _fixture.NowMicros += 2_000_000;
         // Another one that the kernel only remembers.
         Assert.Equal(Errno.ESTALE, _other.Wait(_other.Files.GetAttrAsync(LoopMount.Root, created.Handle)).Error);
     }
@@ -112,7 +111,7 @@ public sealed class OpenElsewhereTests : IDisposable
         _other.Files.Release(_other.Create("new"));
         Assert.Equal(Errno.Ok, _other.Wait(_other.Files.RenameAsync(LoopMount.Root, FileHandle.Root, "new"u8,
             FileHandle.Root, "f"u8, default)));
-        _nowMicros += 2_000_000;
+        _fixture.NowMicros += 2_000_000;
     }
 
     [Fact]
@@ -149,7 +148,7 @@ public sealed class OpenElsewhereTests : IDisposable
         _other.Wait(_other.Files.FlushAsync(created));
         _other.Files.Release(created);
         // The mount's last heartbeat has expired.
-        _nowMicros += 60_000_000;
+        _fixture.NowMicros += 60_000_000;
         _drive.Skip(TimeSpan.FromMinutes(1));
         _fixture.Invoker.Held = true;
         ValueTask<Outcome<OpenFile>> opening = _fixture.Files.OpenAsync(LoopMount.Root, file, OpenMode.Read);

@@ -91,8 +91,7 @@ public class OwnContentTests
                         Mode | OpenMode.Truncate)).Value;
                     break;
                 case 5:
-                    fixture.Loop.Post(() => { });
-                    fixture.Loop.RunOnce();
+                    fixture.Turn(afterMicros: 50_000);
                     break;
                 case < 22:
                     byte[] read = new byte[random.Next(1, 3_000)];
@@ -122,10 +121,7 @@ public class OwnContentTests
         Write(fixture, file, 100, Pattern(50, 0));
         Write(fixture, file, 0, Pattern(50, 1));
         Assert.Equal([], fixture.Client.Writes);
-        for (int i = 0; i < 1000 && fixture.Stack.DirtyBytes > 0; i++)
-        {
-            fixture.Loop.RunOnce();
-        }
+        fixture.RunUntil(() => fixture.Stack.DirtyBytes == 0);
         Assert.Equal([(100ul, 50), (0ul, 50)], fixture.Client.Writes.Select(w => (w.Offset, w.Length)));
         Assert.Equal(150, Read(fixture, file, 0, new byte[200]));
         Assert.DoesNotContain(FileOp.Read, fixture.Client.Log);
@@ -135,15 +131,14 @@ public class OwnContentTests
     [Fact]
     public void A_delayed_write_keeps_waiting_when_an_earlier_one_ends()
     {
-        using LoopMount fixture = new(timers: false);
+        using LoopMount fixture = new();
         OpenFile file = fixture.Create("a", Mode);
         fixture.Timers.Clear();
         fixture.Invoker.Held = true;
         Write(fixture, file, 0, Pattern(50, 0));
         Write(fixture, file, 100, Pattern(50, 1));
         fixture.Invoker.ExecuteAll();
-        fixture.Loop.Post(() => { });
-        fixture.Loop.RunOnce();
+        fixture.Turn();
         Assert.Equal([(0ul, 50)], fixture.Client.Writes.Select(w => (w.Offset, w.Length)));
         Assert.Equal([TimeSpan.FromMilliseconds(100)], fixture.Timers.Select(timer => timer.Time));
     }
@@ -169,7 +164,7 @@ public class OwnContentTests
     public void Backpressure_flushes_delayed_data()
     {
         const int frame = FileLimits.MaxTransferBytes;
-        using LoopMount fixture = new(timers: false);
+        using LoopMount fixture = new();
         OpenFile file = fixture.Create("a", Mode);
         // A part that waits for more, and more data behind it than may be outstanding.
         Write(fixture, file, 100, Pattern(10, 0));
@@ -179,8 +174,7 @@ public class OwnContentTests
             fixture.Files.WriteAsync(fixture.Create(name, Mode), 100, Pattern(frame - 200, 0), true).AsTask())];
         for (int turn = 0; turn < 100 && !writes.All(w => w.IsCompleted); turn++)
         {
-            fixture.Loop.Post(() => { });
-            fixture.Loop.RunOnce();
+            fixture.Turn();
         }
         Assert.All(writes, w => Assert.True(w.IsCompletedSuccessfully));
         Assert.True(fixture.Stack.DirtyBytes <= WriteBuffer.MaxDirtyBytes);

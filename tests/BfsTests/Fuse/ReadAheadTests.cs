@@ -9,15 +9,12 @@ public sealed class ReadAheadTests : IDisposable
     private const int Part = 128 << 10;
     private const int WayMicros = 20_000;
 
-    private readonly LoopMount _fixture;
+    private readonly LoopMount _fixture = new(nowMicros: 1_000_000) { RoundTripMicros = WayMicros };
     private readonly FileHandle _file;
     private readonly byte[] _content = new byte[(6 << 20) + 777];
-    private long _nowMicros = 1_000_000;
 
     public ReadAheadTests()
     {
-        _fixture = new LoopMount(clock: () => _nowMicros, timers: false);
-        _fixture.RoundTripMicros = WayMicros;
         new Random(1).NextBytes(_content);
         OpenFile file = _fixture.Create("a");
         _fixture.Drive.ChangeElsewhere(file.Handle, _content);
@@ -53,7 +50,7 @@ public sealed class ReadAheadTests : IDisposable
             }
             else if (_fixture.Invoker.Pending.Count > 0)
             {
-                _nowMicros += random.Below(2_000);
+                _fixture.NowMicros += random.Below(2_000);
                 _fixture.Invoker.Execute(random.Below(_fixture.Invoker.Pending.Count));
             }
         }
@@ -75,21 +72,21 @@ public sealed class ReadAheadTests : IDisposable
         List<long> took = [];
         for (int i = 0; i < parts; i++)
         {
-            long begun = _nowMicros;
+            long begun = _fixture.NowMicros;
             byte[] read = new byte[Part];
             Task<Outcome<int>> task = _fixture.Files.ReadAsync(file, (ulong)(i * Part), read, null).AsTask();
             while (!task.IsCompleted)
             {
                 // All that was asked for is here a round trip later.
-                _nowMicros += WayMicros;
+                _fixture.NowMicros += WayMicros;
                 for (int j = _fixture.Invoker.Pending.Count; j > 0; j--)
                 {
                     _fixture.Invoker.Execute(0);
                 }
             }
             Assert.Equal(Part, task.Result.Value);
-            took.Add(_nowMicros - begun);
-            _nowMicros += pauseMicros;
+            took.Add(_fixture.NowMicros - begun);
+            _fixture.NowMicros += pauseMicros;
         }
         return took;
     }
@@ -130,7 +127,7 @@ public sealed class ReadAheadTests : IDisposable
                 Task task = _fixture.Files.ReadAsync(file, (ulong)(i * Part), new byte[Part], null).AsTask();
                 while (!task.IsCompleted)
                 {
-                    _nowMicros += FileLimits.MaxTransferBytes * 8 / megabits;
+                    _fixture.NowMicros += FileLimits.MaxTransferBytes * 8 / megabits;
                     _fixture.Invoker.Execute(0);
                 }
             }
@@ -180,7 +177,7 @@ public sealed class ReadAheadTests : IDisposable
         ReadInOrder(file, parts: 8);
         _fixture.Invoker.ExecuteAll();
         Assert.True(file.Readahead!.DropExpired(file.Inode.Cached));
-        _nowMicros += 1_000_000;
+        _fixture.NowMicros += 1_000_000;
         _fixture.Timers[^1].Action();
         Assert.False(file.Readahead.DropExpired(file.Inode.Cached) || file.Readahead.HasExpiryTimer);
     }

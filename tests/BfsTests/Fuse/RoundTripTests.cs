@@ -14,15 +14,10 @@ public sealed class RoundTripTests : IDisposable
     private const uint ReadWrite = 2;
     private const int Page = 4096;
 
-    private readonly LoopMount _fixture;
+    private readonly LoopMount _fixture = new();
     private readonly TestKernel _kernel;
 
-    public RoundTripTests()
-    {
-        // The clock stands still: coalescing and TTLs must not depend on the test's speed.
-        _fixture = new LoopMount(clock: () => 0, timers: false);
-        _kernel = new TestKernel(_fixture);
-    }
+    public RoundTripTests() => _kernel = new TestKernel(_fixture);
 
     public void Dispose() => _fixture.Dispose();
 

@@ -92,11 +92,8 @@ public sealed class ChannelTests
 
         private static Socket NewSocket()
         {
-            var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp)
-            {
-                ReceiveBufferSize = 4 << 20,
-            };
-            socket.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+            Socket socket = LoopbackPeers.Bind();
+            socket.ReceiveBufferSize = 4 << 20;
             return socket;
         }
 

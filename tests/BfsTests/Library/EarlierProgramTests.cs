@@ -25,7 +25,7 @@ public sealed class EarlierProgramTests : IDisposable
         using var drive = new Fuse.LoopMount();
         byte[] content = [.. Enumerable.Range(0, 100_000).Select(i => (byte)i)];
         (byte[] read, ulong size) = drive.Wait(EarlierFiles.WriteAndReadAsync(drive.Invoker, content,
-            () => drive.Loop.Now.MonotonicMicros, drive.Loop.AddTimer));
+            () => drive.NowMicros, drive.After));
         Assert.Equal(content, read);
         Assert.Equal((ulong)content.Length, size);
     }

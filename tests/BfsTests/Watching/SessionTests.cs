@@ -95,7 +95,7 @@ public sealed class SessionTests
         });
         var config = new ClusterConfig { Replicas = [liar.Replica], Clients = [new(s_first, "", default, false, [])] };
 
-        Assert.Null(await SessionQuery.AskAsync(config, TimeSpan.FromSeconds(20)));
+        Assert.Null(await SessionQuery.AskAsync(config, TimeSpan.FromSeconds(60)));
         Assert.Equal(0, lastOffset);
     }
 

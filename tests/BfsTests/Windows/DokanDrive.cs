@@ -29,12 +29,12 @@ internal sealed class DokanDrive : IDisposable
     public DokanDrive(TimeSpan? patience = null, TimeSpan? sleepBeat = null)
     {
         Load();
-        _here = new LoopMount(drive: _drive);
+        _here = new LoopMount(drive: _drive) { HasRealTimers = true };
         Assert.Equal(Errno.Ok, _here.Wait(_here.Stack.StartAsync()));
         var owner = new AttributeChange(SetAttrMask.Mode, 0x3FF, 0, 0, 0, 0, 0);
         Assert.Equal(Errno.Ok, _here.Wait(_here.Files.SetAttrAsync(LoopMount.Root, FileHandle.Root, owner)).Error);
-        var files = new WindowsFileSystem(_here.Files, new Caller(WindowsDrive.User, WindowsDrive.User), () =>
-            _here.Loop.Now.MonotonicMicros)
+        var files = new WindowsFileSystem(_here.Files, new Caller(WindowsDrive.User, WindowsDrive.User),
+            () => _here.NowMicros)
         {
             Lost = (name, error) => Lost.Add($"{name}: {error}"),
         };

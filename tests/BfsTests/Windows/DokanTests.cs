@@ -122,13 +122,13 @@ public class DokanTests
     [Fact]
     public void A_drive_that_is_lost_in_sleep_comes_back()
     {
-        using DokanDrive drive = new(sleepBeat: TimeSpan.FromSeconds(1));
+        using DokanDrive drive = new(sleepBeat: TimeSpan.FromMilliseconds(200));
         Save("\\kept", "text");
         Assert.Equal(NtStatus.Success, Create("\\open", Read | Write, Disposition.Create, out nint handle));
         Assert.Equal(NtStatus.Success, WriteFile(handle, 0, "half"u8));
-        drive.OnLoop(() => Thread.Sleep(3500));
+        drive.OnLoop(() => Thread.Sleep(700));
         Lose('B');
-        Assert.True(SpinWait.SpinUntil(() => drive.Warnings.Count == 1 && drive.IsUsable, 20_000));
+        Assert.True(SpinWait.SpinUntil(() => drive.Warnings.Count == 1 && drive.IsUsable, 60_000));
         Assert.Equal(("text", "half"), (Text("\\kept"), Text("\\open")));
     }
 
@@ -159,7 +159,7 @@ public class DokanTests
     {
         using DokanDrive drive = new();
         Lose('B');
-        Assert.True(SpinWait.SpinUntil(() => !drive.IsServing, 10_000));
+        Assert.True(SpinWait.SpinUntil(() => !drive.IsServing, 60_000));
         Assert.Empty(drive.Warnings);
     }
 

@@ -25,7 +25,7 @@ internal sealed class WindowsDrive : IDisposable
         // The root belongs to whoever made the cluster.
         var owner = new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid, 0, User, User, 0, 0, 0);
         Assert.Equal(Errno.Ok, _there.Wait(_there.Files.SetAttrAsync(LoopMount.Root, FileHandle.Root, owner)).Error);
-        Files = new WindowsFileSystem(_here.Files, new Caller(User, User), () => _here.Loop.Now.MonotonicMicros)
+        Files = new WindowsFileSystem(_here.Files, new Caller(User, User), () => _here.NowMicros)
         {
             Lost = (name, error) => Lost.Add((name, error)),
         };
@@ -55,14 +55,8 @@ internal sealed class WindowsDrive : IDisposable
 
     public void Close(OpenedFile file, bool delete = false)
     {
-        Wait(Done(Files.CleanupAsync(file, delete)));
+        _here.Wait(Files.CleanupAsync(file, delete));
         Files.Close(file);
-
-        static async ValueTask<bool> Done(ValueTask task)
-        {
-            await task;
-            return true;
-        }
     }
 
     public void Write(string path, string text)
@@ -121,7 +115,7 @@ internal sealed class WindowsDrive : IDisposable
 
     /// <summary>Takes a snapshot, and from now on shows that instead of the live drive.</summary>
     public void MountSnapshot() => Files = new WindowsFileSystem(_here.Files, new Caller(User, User),
-        () => _here.Loop.Now.MonotonicMicros, SnapshotWire.HandleOf(_drive.TakeSnapshot("a"), FileHandle.Root.Inode));
+        () => _here.NowMicros, SnapshotWire.HandleOf(_drive.TakeSnapshot("a"), FileHandle.Root.Inode));
 
     /// <summary>What a Linux mount does.</summary>
     public T OnLinux<T>(Func<FileOperations, Caller, ValueTask<T>> call) =>

@@ -83,7 +83,7 @@ public class WindowsFileSystemTests
         }
         Assert.InRange(drive.Client.Invoker.Submitted.Count(s => s.Op == FileOp.Readdir), 1, 20);
         drive.MakeOnLinux("Another", "x");
-        drive.Client.Wait(Task.Delay(1100).ContinueWith(_ => 0, TaskScheduler.Default));
+        drive.Client.Turn(afterMicros: 1_100_000);
         Assert.Equal("x", drive.Read("\\aNOTHER"));
     }
 
@@ -95,18 +95,12 @@ public class WindowsFileSystemTests
         OpenedFile file = drive.Open("\\a");
         Assert.Equal(NtStatus.Success, drive.Wait(drive.Files.MayDeleteAsync(file)));
         Assert.Equal(["a"], drive.Names("\\"));
-        drive.Client.Wait(Cleanup(drive.Files.CleanupAsync(file, delete: true)));
+        drive.Client.Wait(drive.Files.CleanupAsync(file, delete: true));
         Assert.Empty(drive.Names("\\"));
         // Windows may read pages until it closes the file.
         byte[] data = new byte[10];
         Assert.Equal(4, drive.Wait(drive.Files.ReadAsync(file, 0, data)).Value);
         drive.Files.Close(file);
-
-        static async ValueTask<int> Cleanup(ValueTask task)
-        {
-            await task;
-            return 0;
-        }
     }
 
     [Fact]

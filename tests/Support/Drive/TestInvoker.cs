@@ -10,8 +10,8 @@ namespace BfsTests;
 /// While <see cref="Held"/>, the test decides what completes.
 /// </summary>
 internal sealed class TestInvoker(EventLoop loop, DriveClient client, int slots = 64, int turns = 2,
-    long timeoutMicros = 0, Func<long>? clock = null)
-    : SlotInvoker(clock ?? (() => loop.Now.MonotonicMicros), loop.AddTimer, timeoutMicros)
+    long timeoutMicros = 0, Func<long>? clock = null, Action<TimeSpan, Action>? after = null)
+    : SlotInvoker(clock ?? (() => loop.Now.MonotonicMicros), after ?? loop.AddTimer, timeoutMicros)
 {
     private readonly EventLoop _loop = loop;
     private int _busy;
@@ -23,6 +23,9 @@ internal sealed class TestInvoker(EventLoop loop, DriveClient client, int slots 
 
     /// <summary>Operations submitted and not executed, while held.</summary>
     public List<(byte[] Operation, long Tag)> Pending { get; } = [];
+
+    /// <summary>Operations that the loop's next turns will execute.</summary>
+    public int InTransit { get; private set; }
 
     public int MaxBusy { get; private set; }
 
@@ -72,6 +75,7 @@ internal sealed class TestInvoker(EventLoop loop, DriveClient client, int slots 
         }
         else
         {
+            InTransit++;
             Later(copy, tag, turns);
         }
         return true;
@@ -114,6 +118,7 @@ internal sealed class TestInvoker(EventLoop loop, DriveClient client, int slots 
     {
         if (turnsLeft == 0)
         {
+            InTransit--;
             Finish(tag, client.Execute(operation));
         }
         else

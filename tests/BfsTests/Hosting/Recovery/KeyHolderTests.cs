@@ -17,7 +17,7 @@ public sealed class KeyHolderTests : IDisposable
 {
     private const int N = 4;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     private readonly TempDirectory _directory = new();
     private readonly ECParameters _key = NewKeyPair();

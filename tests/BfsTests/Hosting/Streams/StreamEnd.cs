@@ -27,7 +27,8 @@ internal sealed class StreamEnd : IStreamHost, IMessageHandler, IDisposable
 
     public bool IsCut { get; set; }
 
-    public LinkReport Link { get; set; }
+    /// <summary>A path without loss, so long that a stream may be half a minute late before it is given up.</summary>
+    public LinkReport Link { get; set; } = new(Sent: 1 << 30, SentAgain: 0, 0) { LeastRoundTripMicros = 4_000_000 };
 
     public List<byte[]> Received { get; } = [];
 

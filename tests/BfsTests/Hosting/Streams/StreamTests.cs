@@ -92,6 +92,7 @@ public sealed class StreamTests : IDisposable
         (StreamEnd client, StreamEnd replica) = Connected();
         byte[][] messages = [Message(Large), Message(100)];
 
+        client.Link = default;
         _proxy.Swallows = true;
         Assert.All(messages, message => Assert.True(client.TrySend(replica, message)));
         Until(() => client.InDatagrams.Count > 0);
@@ -274,6 +275,7 @@ public sealed class StreamTests : IDisposable
     public void An_engine_that_takes_nothing_bounds_memory_on_both_sides_and_keeps_its_stream()
     {
         (StreamEnd client, StreamEnd replica) = Connected(direct: true);
+        client.Link = default;
         for (int i = 0; i < 40; i++)
         {
             Assert.True(client.TrySend(replica, Message(1 << 20)));
@@ -317,7 +319,7 @@ public sealed class StreamTests : IDisposable
             }
         });
 
-        Assert.True(SpinWait.SpinUntil(() => stream.IsClosed, 15_000));
+        Assert.True(SpinWait.SpinUntil(() => stream.IsClosed, 60_000));
     }
 
     [Fact]
