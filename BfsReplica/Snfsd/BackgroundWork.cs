@@ -8,15 +8,16 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class BackgroundWork(Volume volume, MutationScope mutation, BlockReclaimer blocks,
     EndedSessions ended, LockOperations locks, QuotaUsage usage, QuotaScan quotaScan, FileParents parents,
-    SnapshotWork snapshots)
+    SnapshotTaker taker, SnapshotDeleter deleter, SnapshotScheduler scheduler, Restorer restorer)
 {
     /// <summary>Whether there is work that follows from the state alone.</summary>
-    public bool IsPending => blocks.HasDeferred || quotaScan.IsDue || snapshots.IsPending || volume.CanAddInodes;
+    public bool IsPending => blocks.HasDeferred || quotaScan.IsDue || volume.Super.Snapshots.IsPending || deleter.IsDue
+        || restorer.IsDue || volume.CanAddInodes;
 
     /// <summary>Also considers work that depends on the list of clients, or on the clock.</summary>
     public bool IsPendingIn(in ExecutionContext context) =>
-        IsPending || ended.NeedsCleanUp(context) || IsParentScanDue(context) || snapshots.IsDueAt(context.ClockNanos)
-        || locks.IsClockDue(context.Version, context.ClockNanos);
+        IsPending || ended.NeedsCleanUp(context) || IsParentScanDue(context) || scheduler.IsDue(context.ClockNanos)
+        || restorer.IsRetryDue(context.ClockNanos) || locks.IsClockDue(context.Version, context.ClockNanos);
 
     public void Step(in ExecutionContext context)
     {
@@ -31,10 +32,16 @@ internal sealed class BackgroundWork(Volume volume, MutationScope mutation, Bloc
             parents.Scan();
         }
         mutation.End();
-        snapshots.Step(context);
+        taker.Step(Caller.ForReplicas(volume, context));
+        scheduler.Step(Caller.ForReplicas(volume, context));
+        deleter.Step();
+        if (volume.Super.Snapshots.RestoreBlock != 0)
+        {
+            restorer.Step(context);
+        }
     }
 
-    /// <inheritdoc cref="SnapshotWork.Execute"/>
+    /// <summary>Executes the operation of a change that the administrators have signed.</summary>
     public void Execute(ReadOnlySpan<byte> command, in ExecutionContext context)
     {
         if (volume.Has(Feature.Eviction) && EvictCommand.Read(command) is { } eviction)
@@ -42,9 +49,11 @@ internal sealed class BackgroundWork(Volume volume, MutationScope mutation, Bloc
             mutation.Begin();
             ended.Evict(eviction.Client, context);
             mutation.End();
-            return;
         }
-        snapshots.Execute(command, context.ClockNanos);
+        else if (volume.Has(Feature.Snapshots) && DriveCommand.Read(command) is { } change)
+        {
+            scheduler.Apply(change, context.ClockNanos);
+        }
     }
 
     /// <summary>Only the handles of limited clients are checked against the parents of files.</summary>

@@ -173,10 +173,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
             SnapshotReads.For(volume, quotas), new CopyAdmission(volume, directories, volume.NewView(), space), ended,
             times, _budget);
         var deleter = new SnapshotDeleter(volume);
-        var snapshots = new SnapshotWork(volume, taker, deleter, new SnapshotScheduler(volume, taker, deleter),
-            new Restorer(volume, directories, volume.NewView(), space,
-                new RestoreClient(volume, requests.Run, RestoreStep)));
-        return (requests,
-            new BackgroundWork(volume, mutation, blocks, ended, locks, _usage, quotaScan, parents, snapshots));
+        return (requests, new BackgroundWork(volume, mutation, blocks, ended, locks, _usage, quotaScan, parents, taker,
+            deleter, new SnapshotScheduler(volume, taker, deleter),
+            Restorer.For(volume, directories, space, new RestoreClient(volume, requests.Run, RestoreStep))));
     }
 }

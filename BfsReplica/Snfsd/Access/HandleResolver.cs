@@ -24,6 +24,14 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
             ? Errno.ESTALE : status;
     }
 
+    /// <summary>Reads and resolves the handle that is an operation's only argument.</summary>
+    public Errno ResolveArgument(ref WireReader reader, out uint number)
+    {
+        number = 0;
+        FileHandle handle = reader.Handle();
+        return reader.Ok ? Resolve(handle, out number) : Errno.EINVAL;
+    }
+
     /// <summary>The source of a link or a copy, for which a snapshot is another file system.</summary>
     public Errno ResolveSource(FileHandle handle, out uint number) =>
         Resolve(handle, out number) is not Errno.EROFS and var status ? status : Errno.EXDEV;

@@ -18,7 +18,8 @@ public static class PageOwners
     /// <param name="region">The service's part of the state.</param>
     /// <param name="pages">Numbers of pages of 4 KB of the region, from 0.</param>
     public static IReadOnlyList<PageOwner> Describe(StateRegion region, IReadOnlyList<long> pages) =>
-        new Search(region, pages).Run();
+        VolumeLayout.For(region) is { Fits: true } layout ? new Search(new Volume(region, layout), pages).Run()
+            : [.. pages.Select(page => new PageOwner(page, PageKind.Outside))];
 
     /// <summary>Describes pages of the whole state, including the library's.</summary>
     /// <param name="region">The service's part of the state.</param>
@@ -39,28 +40,20 @@ public static class PageOwners
         public readonly bool IsFound => Kind != default;
     }
 
-    private sealed class Search(StateRegion region, IReadOnlyList<long> pages)
+    private sealed class Search(Volume volume, IReadOnlyList<long> pages)
     {
         private const int InodesPerPage = VolumeLayout.InodesPerPage;
 
-        private readonly VolumeLayout _layout = VolumeLayout.For(region);
+        private readonly VolumeLayout _layout = volume.Layout;
         private readonly Dictionary<long, Claim> _claims = [];
         private readonly HashSet<(long Block, PageKind Kind, int Level)> _read = [];
-        private InodePaths _paths = null!;
-        private Volume _volume = null!;
-        private Directory _directories = null!;
+        private readonly Directory _directories = new(volume);
+        private readonly InodePaths _paths = new(volume, new Directory(volume), volume.Layout);
         private int _unclaimed;
         private uint _current;
 
         public List<PageOwner> Run()
         {
-            if (!_layout.Fits)
-            {
-                return [.. pages.Select(page => new PageOwner(page, PageKind.Outside))];
-            }
-            _volume = new Volume(region, _layout);
-            _directories = new Directory(_volume);
-            _paths = new InodePaths(_volume, _directories, _layout);
             FindClaims();
             WantPaths();
             _paths.Find();
@@ -103,13 +96,13 @@ public static class PageOwners
             }
             FindDeferred();
             FindLocks();
-            _volume.MapOf(InodeFlags.None).Visit(_volume.Super.QuotaFile.Map, (block, levels, _) =>
-                OnBlock(block, PageKind.Quotas, null) && levels > 0 && _read.Add((block, PageKind.Quotas, levels)));
+            volume.MapOf(InodeFlags.None).Visit(volume.Super.QuotaFile.Map,
+                (block, levels, _) => OnMapBlock(block, PageKind.Quotas, levels));
             ClaimFor(marked: true);
             FindSnapshots();
             foreach ((long block, Claim claim) in _claims)
             {
-                if (!claim.IsFound && _volume.Zones.IsUsed(block))
+                if (!claim.IsFound && volume.Zones.IsUsed(block))
                 {
                     ClaimFor(marked: false);
                     return;
@@ -119,54 +112,53 @@ public static class PageOwners
 
         private void FindDeferred()
         {
-            bool OnDeferred(long block, int levels) => OnBlock(block, PageKind.RemovedBlock, null)
-                && levels > 0 && _read.Add((block, PageKind.RemovedBlock, levels));
+            bool OnDeferred(long block, int levels) => OnMapBlock(block, PageKind.RemovedBlock, levels);
             const int list = int.MaxValue;
-            for (long at = _volume.Super.FirstDeferred; OnDeferred(at, list); at = _volume.GetDeferred(at).Next)
+            for (long at = volume.Super.FirstDeferred; OnDeferred(at, list); at = volume.GetDeferred(at).Next)
             {
-                ref readonly DeferredFree entry = ref _volume.GetDeferred(at);
-                _volume.MapOf(entry.Flags).Visit(entry.Map, (block, levels, _) => OnDeferred(block, levels));
+                ref readonly DeferredFree entry = ref volume.GetDeferred(at);
+                volume.MapOf(entry.Flags).Visit(entry.Map, (block, levels, _) => OnDeferred(block, levels));
             }
         }
 
         private void FindSnapshots()
         {
             bool isValid = true;
-            void Find(in SystemFile file) => _volume.SystemMap(Reach.Wide).Visit(file.Map, (block, levels, _) =>
+            void Find(in SystemFile file) => volume.SystemMap(Reach.Wide).Visit(file.Map, (block, levels, _) =>
             {
                 bool exists = OnBlock(block, PageKind.Snapshots, null);
                 isValid &= exists;
                 return exists && levels > 0 && _read.Add((block, PageKind.Snapshots, levels));
             });
-            ref readonly SnapshotState state = ref _volume.Super.Snapshots;
+            ref readonly SnapshotState state = ref volume.Super.Snapshots;
             Find(state.Catalog);
             Find(state.Versions);
-            for (int place = 0; isValid && place < _volume.Catalog.Count; place++)
+            for (int place = 0; isValid && place < volume.Catalog.Count; place++)
             {
-                for (long page = _volume.Catalog[place].FirstDead; _unclaimed > 0 && KindOf(page) == PageKind.FreeBlock
-                    && _read.Add((BlockOn(page), PageKind.Snapshots, 0)); page = _volume.Versions[page].NextDead)
+                for (long page = volume.Catalog[place].FirstDead; _unclaimed > 0 && KindOf(page) == PageKind.FreeBlock
+                    && _read.Add((BlockOn(page), PageKind.Snapshots, 0)); page = volume.Versions[page].NextDead)
                 {
                     OnBlock(BlockOn(page), PageKind.Snapshots, null);
                 }
             }
-            foreach (long block in _volume.Super.Annex)
+            foreach (long block in volume.Super.Annex)
             {
                 OnBlock(block, PageKind.Snapshots, null);
             }
             if (OnBlock(state.RestoreBlock, PageKind.Snapshots, null))
             {
-                OnBlock(RestoreJobs.Get(_volume).PathBlock, PageKind.Snapshots, null);
-                Find(RestoreJobs.Get(_volume).Inodes);
+                OnBlock(RestoreJobs.Get(volume).PathBlock, PageKind.Snapshots, null);
+                Find(RestoreJobs.Get(volume).Inodes);
             }
         }
 
         private void FindLocks()
         {
-            for (uint at = _volume.Super.FirstLocks; OnBlock(at, PageKind.Locks, null)
-                && _read.Add((at, PageKind.Locks, 0)); at = LockTable.NextOf(_volume, at))
+            for (uint at = volume.Super.FirstLocks; OnBlock(at, PageKind.Locks, null)
+                && _read.Add((at, PageKind.Locks, 0)); at = LockTable.NextOf(volume, at))
             {
             }
-            foreach (DelegationSlot slot in _volume.Super.Delegations.Slots)
+            foreach (DelegationSlot slot in volume.Super.Delegations.Slots)
             {
                 OnBlock(slot.Block, PageKind.Locks, null);
             }
@@ -176,11 +168,11 @@ public static class PageOwners
         {
             MapVisitor onFile = OnFileBlock;
             DirectoryVisitor onDirectory = OnDirectoryBlock;
-            for (uint number = 1; number <= _volume.LastInode && _unclaimed > 0; number++)
+            for (uint number = 1; number <= volume.LastInode && _unclaimed > 0; number++)
             {
-                ref readonly Inode inode = ref _volume.GetInode(number);
+                ref readonly Inode inode = ref volume.GetInode(number);
                 _current = number;
-                if (_volume.InodeUsed(number) != marked || inode.Mode == 0)
+                if (volume.InodeUsed(number) != marked || inode.Mode == 0)
                 {
                     continue;
                 }
@@ -194,16 +186,17 @@ public static class PageOwners
                 }
                 else if (!inode.IsInline)
                 {
-                    _volume.MapOf(inode.Flags).Visit(inode.Map, onFile);
+                    volume.MapOf(inode.Flags).Visit(inode.Map, onFile);
                 }
             }
         }
 
-        private bool OnFileBlock(long block, int levels, long index)
-        {
-            PageKind kind = levels == 0 ? PageKind.FileBlock : PageKind.IndirectBlock;
-            return OnBlock(block, kind, index) && levels > 0 && _read.Add((block, kind, levels));
-        }
+        private bool OnFileBlock(long block, int levels, long index) =>
+            OnMapBlock(block, levels == 0 ? PageKind.FileBlock : PageKind.IndirectBlock, levels, index);
+
+        /// <returns>Whether it is an indirect block that has not been read in this role.</returns>
+        private bool OnMapBlock(long block, PageKind kind, int levels, long? index = null) =>
+            OnBlock(block, kind, index) && levels > 0 && _read.Add((block, kind, levels));
 
         private bool OnDirectoryBlock(uint block, bool isIndex, int level)
         {
@@ -248,7 +241,7 @@ public static class PageOwners
             long first = _layout.PartAt(page).Index * InodesPerPage;
             uint[] used = [.. Enumerable.Range(0, InodesPerPage).Select(i => (uint)(first + i))
                 .Where(number => number >= 1 && number <= _layout.InodeCount)
-                .Where(number => _volume.GetInode(number).Mode != 0 || _volume.InodeUsed(number))];
+                .Where(number => volume.GetInode(number).Mode != 0 || volume.InodeUsed(number))];
             return ([.. used.Take(PageOwner.MaxNamed)], Math.Max(0, used.Length - PageOwner.MaxNamed));
         }
 
@@ -287,15 +280,15 @@ public static class PageOwners
             {
                 return new PageOwner(page, claim.Kind);
             }
-            return _volume.Zones.IsUsed(block)
+            return volume.Zones.IsUsed(block)
                 ? new PageOwner(page, PageKind.LostBlock) { IsUnreadable = true }
                 : new PageOwner(page, PageKind.FreeBlock);
         }
 
         private bool IsSuperblockValid()
         {
-            ref readonly Superblock super = ref _volume.Super;
-            return !_volume.Page(0).ContainsAnyExcept((byte)0)
+            ref readonly Superblock super = ref volume.Super;
+            return !volume.Page(0).ContainsAnyExcept((byte)0)
                 || (super.Magic == Superblock.ExpectedMagic && super.Version == Superblock.ExpectedVersion
                     && super.InodeCount >= _layout.FoundingInodes && super.InodeCount <= _layout.InodeCount
                     && super.BlockCount == _layout.NarrowBlockCount
@@ -307,21 +300,21 @@ public static class PageOwners
         }
 
         private bool AreOrphanListsValid() =>
-            Enumerable.Range(0, Volume.MaxClients).All(client => _volume.OrphanHead(client) <= _layout.InodeCount);
+            Enumerable.Range(0, Volume.MaxClients).All(client => volume.OrphanHead(client) <= _layout.InodeCount);
 
         private bool IsValid(Claim claim, long block) => claim.Kind switch
         {
-            PageKind.DirectoryLeaf => Leaf.IsValid(_volume.Block(block)),
-            PageKind.DirectoryIndex => MemoryMarshal.Cast<byte, uint>(_volume.Block(block)).ToArray()
+            PageKind.DirectoryLeaf => Leaf.IsValid(volume.Block(block)),
+            PageKind.DirectoryIndex => MemoryMarshal.Cast<byte, uint>(volume.Block(block)).ToArray()
                 .All(pointer => pointer == 0 || _layout.HasBlock(Directory.BlockOf(pointer))),
-            PageKind.IndirectBlock => _volume.MapOf(_volume.GetInode(claim.Inode).Flags).Below(block)
+            PageKind.IndirectBlock => volume.MapOf(volume.GetInode(claim.Inode).Flags).Below(block)
                 .All(pointer => pointer == 0 || _layout.HasBlock(pointer)),
             _ => true,
         };
 
         private PageInode Name(uint number)
         {
-            ref readonly Inode inode = ref _volume.GetInode(number);
+            ref readonly Inode inode = ref volume.GetInode(number);
             string? path = _paths.PathOf(number);
             return new PageInode(number, path, inode.IsDirectory, path == null && inode.Nlink == 0
                 && inode.OrphanOwner != 0,

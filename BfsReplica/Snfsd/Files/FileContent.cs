@@ -252,13 +252,9 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         long remaining = (long)((size + Volume.BlockBytes - 1) / Volume.BlockBytes);
         reclaimer.FreeFrom(number, ref inode, remaining);
         int within = (int)(size % Volume.BlockBytes);
-        if (within > 0)
+        if (within > 0 && MapOf(inode).Find(inode, remaining - 1) is not 0 and var block)
         {
-            long block = MapOf(inode).Find(inode, remaining - 1);
-            if (block != 0)
-            {
-                volume.ChangeBlock(block, within, Volume.BlockBytes - within).Clear();
-            }
+            volume.ChangeBlock(block, within, Volume.BlockBytes - within).Clear();
         }
         inode.Size = size;
         MoveInlineIfPossible(ref inode);

@@ -45,12 +45,16 @@ internal sealed class OrphanLists(Volume volume)
     {
         if (inode.IsRetained)
         {
-            RemoveRetained(inode);
-            return;
+            ListOf(inode).Inodes--;
+            AddRetainedBlocks(inode, -inode.Blocks);
         }
         if (inode.OrphanPrevious != 0)
         {
             volume.ChangeBookkeeping(inode.OrphanPrevious).OrphanNext = inode.OrphanNext;
+        }
+        else if (inode.IsRetained)
+        {
+            ListOf(inode).First = inode.OrphanNext;
         }
         else
         {
@@ -59,6 +63,10 @@ internal sealed class OrphanLists(Volume volume)
         if (inode.OrphanNext != 0)
         {
             volume.ChangeBookkeeping(inode.OrphanNext).OrphanPrevious = inode.OrphanPrevious;
+        }
+        else if (inode.IsRetained)
+        {
+            ListOf(inode).Last = inode.OrphanPrevious;
         }
     }
 
@@ -75,29 +83,6 @@ internal sealed class OrphanLists(Volume volume)
     {
         ref Superblock super = ref volume.ChangeSuper();
         return ref (inode.Flags & InodeFlags.Claimed) != 0 ? ref super.Claimed : ref super.Unclaimed;
-    }
-
-    private void RemoveRetained(in Inode inode)
-    {
-        ref RetainedFiles list = ref ListOf(inode);
-        list.Inodes--;
-        AddRetainedBlocks(inode, -inode.Blocks);
-        if (inode.OrphanPrevious == 0)
-        {
-            list.First = inode.OrphanNext;
-        }
-        else
-        {
-            volume.ChangeBookkeeping(inode.OrphanPrevious).OrphanNext = inode.OrphanNext;
-        }
-        if (inode.OrphanNext == 0)
-        {
-            list.Last = inode.OrphanPrevious;
-        }
-        else
-        {
-            volume.ChangeBookkeeping(inode.OrphanNext).OrphanPrevious = inode.OrphanPrevious;
-        }
     }
 
     private void AddRetainedBlocks(in Inode inode, long blocks)

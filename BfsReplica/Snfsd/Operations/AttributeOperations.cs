@@ -7,11 +7,7 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
     FileContent content, Timestamps times, XattrStore xattrs, AclStore acls, OrphanLists orphans)
 {
     /// <summary>Only validates the handle: the replicas reply once all executed requests are durable.</summary>
-    public Errno Fsync(ref WireReader reader)
-    {
-        FileHandle handle = reader.Handle();
-        return reader.Ok ? handles.Resolve(handle, out _) : Errno.EINVAL;
-    }
+    public Errno Fsync(ref WireReader reader) => handles.ResolveArgument(ref reader, out _);
 
     /// <summary>chattr(1): makes a file immutable or append-only, which binds root too.</summary>
     public Errno Protect(ref WireReader reader, scoped in Caller caller, ref WireWriter body)

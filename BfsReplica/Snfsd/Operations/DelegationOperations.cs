@@ -39,7 +39,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     /// <param name="arguments">A copy of the reader, positioned at the operation's arguments.</param>
     public bool Admits(FileOp op, WireReader arguments, scoped in Caller caller, bool isOrdered, bool isRead)
     {
-        partial.BeginRequest(caller.Client);
+        volume.FindOwnDelegation(caller.Client);
         if (op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.GetSnapshots
             && volume.Has(Feature.Snapshots))
         {
@@ -195,7 +195,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     /// <summary>Ends the delegation of a mount that is gone.</summary>
     public void Reclaim(scoped in Caller caller)
     {
-        partial.BeginRequest(caller.Client);
+        volume.FindOwnDelegation(caller.Client);
         Return(caller);
         partial.ShortenPause(caller);
         _silent.Remove(caller.Client);

@@ -43,12 +43,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     /// <summary>The caller is a holder that has not used up the space that it relies on.</summary>
     public bool HasShareLeft => volume.Own.Exists && volume.GetDelegation(volume.Own.Slot).BlocksTaken < holderBlocks;
 
-    /// <summary>Finds the delegation of a request's client.</summary>
-    public void BeginRequest(int client) => volume.Own = Table.ActiveSlotOf(client) is >= 0 and var slot
-        ? new OwnDelegation(DelegationMark.Held(slot, Table.Slots[slot].Serial),
-            volume.GetDelegation(slot).GrantedNanos)
-        : default;
-
     /// <summary>A change of mode above a limited client's inodes would fail its queued changes unnoticed.</summary>
     public bool IsPossible(scoped in Caller caller) => caller.LimitedClient is null && HasSpaceFor(Table.Count + 1);
 
@@ -68,7 +62,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         taken.Serial = (ushort)((taken.Serial + 1) % DelegationMark.Serials);
         table.Count++;
         volume.ChangeDelegation(slot).GrantedNanos = times.LatestNanos(caller);
-        BeginRequest(caller.Client);
+        volume.FindOwnDelegation(caller.Client);
         return true;
     }
 
@@ -205,7 +199,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         volume.Touched?.Read(DelegationWire.RecallPart(slot));
         if (ends)
         {
-            End(slot);
+            volume.EndDelegation(slot);
         }
     }
 
@@ -213,7 +207,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     public void Return(scoped in Caller caller)
     {
         ChargeWait(volume.Own.Slot, caller);
-        End(volume.Own.Slot);
+        volume.EndDelegation(volume.Own.Slot);
     }
 
     private bool HasSpaceFor(long holders) => volume.Space.BlocksPromised > (holders + 1) * holderBlocks;
@@ -285,7 +279,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         ref long debtUntil = ref volume.ChangeSuper().Delegations.Slots[slot].DebtUntilNanos;
         debtUntil = Math.Max(debtUntil, caller.ElapsedNanos + MaxDebtNanos + pauseNanos);
         _silent.Add(Table.Slots[slot].Client - 1);
-        End(slot);
+        volume.EndDelegation(slot);
         return true;
     }
 
@@ -296,19 +290,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
             ref long debtUntil = ref volume.ChangeSuper().Delegations.Slots[slot].DebtUntilNanos;
             debtUntil = Math.Max(debtUntil, caller.ElapsedNanos)
                 + (DebtPerWait * Math.Clamp(caller.ElapsedNanos - recalled, MinWaitNanos, RecallNanos));
-        }
-    }
-
-    private void End(int slot)
-    {
-        ref DelegationTable table = ref volume.ChangeSuper().Delegations;
-        volume.FreeSystemBlock(table.Slots[slot].Block);
-        volume.ChangeSuper().Snapshots.AwaitedSlots &= ~(1UL << slot);
-        table.Slots[slot].Block = 0;
-        table.Count--;
-        if (slot == volume.Own.Slot)
-        {
-            volume.Own = default;
         }
     }
 }

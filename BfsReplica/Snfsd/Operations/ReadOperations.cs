@@ -13,12 +13,7 @@ internal sealed class ReadOperations(Volume volume, HandleResolver handles, File
 
     public Errno GetAttr(ref WireReader reader, ref WireWriter body)
     {
-        FileHandle handle = reader.Handle();
-        if (!reader.Ok)
-        {
-            return Errno.EINVAL;
-        }
-        Errno status = handles.Resolve(handle, out uint number);
+        Errno status = handles.ResolveArgument(ref reader, out uint number);
         return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
     }
 
@@ -95,12 +90,7 @@ internal sealed class ReadOperations(Volume volume, HandleResolver handles, File
 
     public Errno Readlink(ref WireReader reader, ref WireWriter body)
     {
-        FileHandle handle = reader.Handle();
-        if (!reader.Ok)
-        {
-            return Errno.EINVAL;
-        }
-        Errno status = handles.Resolve(handle, out uint number);
+        Errno status = handles.ResolveArgument(ref reader, out uint number);
         if (status != Errno.Ok)
         {
             return status;

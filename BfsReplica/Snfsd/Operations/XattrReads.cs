@@ -37,13 +37,12 @@ internal sealed class XattrReads(Volume volume, HandleResolver handles)
     /// <summary>The names, each null-terminated.</summary>
     public Errno List(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
-        FileHandle handle = reader.Handle();
-        Errno status = reader.Ok ? handles.Resolve(handle, out _) : Errno.EINVAL;
+        Errno status = handles.ResolveArgument(ref reader, out uint number);
         if (status != Errno.Ok)
         {
             return status;
         }
-        ReadOnlySpan<byte> all = XattrEntries.Of(volume, volume.GetInode(handle.LiveInode()));
+        ReadOnlySpan<byte> all = XattrEntries.Of(volume, volume.GetInode(number));
         for (int at = 0; at < all.Length; at += XattrEntries.BytesAt(all, at))
         {
             ReadOnlySpan<byte> name = XattrEntries.NameAt(all, at);

@@ -14,16 +14,7 @@ internal sealed class RestoreBoundary(Volume volume, Volume present)
 
     private bool _hasSnapshot;
 
-    public void BeginStep()
-    {
-        int place = volume.Catalog.FindReadable(volume.Super.Snapshots.Restore.Undo);
-        _hasSnapshot = place >= 0;
-        if (_hasSnapshot)
-        {
-            present.Version = volume.Version;
-            present.Select(volume.Catalog[place]);
-        }
-    }
+    public void BeginStep() => _hasSnapshot = present.TrySelect(volume.Super.Snapshots.Restore.Undo);
 
     /// <param name="hasItsName">The file has the name that the restore is about to give it.</param>
     public bool MayBeOutside(FileHandle live, bool hasItsName)

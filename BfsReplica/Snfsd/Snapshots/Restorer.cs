@@ -7,7 +7,10 @@ namespace BfsReplica.Snfsd;
 /// "Restoring"). It first compares that snapshot with one of the present state, and changes nothing unless the whole
 /// restore fits. If it lacks space nevertheless, it pauses until there is some.
 /// </summary>
-internal sealed class Restorer
+/// <param name="source">Reads the snapshot to restore.</param>
+/// <param name="present">Reads the snapshot that the restore has taken.</param>
+internal sealed class Restorer(Volume volume, Directory directories, Volume source, Volume present, SpaceCheck space,
+    RestoreClient client, FileRestorer files, TreeRemover remover, RestoreBoundary boundary)
 {
     private const int MaxFreedPerStep = 512;
     private const long RetryNanos = 5 * Timestamps.NanosPerSecond;
@@ -15,58 +18,44 @@ internal sealed class Restorer
     /// <summary>A move of the plan may add a record, with its indirect blocks, and the block of the notes.</summary>
     private const int MaxBlocksPerMove = 2 + BlockMap.MaxIndirect;
 
-    private readonly Volume _volume;
-    private readonly Volume _source;
-    private readonly Volume _present;
-    private readonly SpaceCheck _space;
-    private readonly RestoreClient _client;
-    private readonly SnapshotDeleter _deleter;
-    private readonly TreeRemover _remover;
-    private readonly UnplannedRestore _unplanned;
-    private readonly RestoreSurvey _survey;
-    private readonly RestorePlanner _planner;
-    private readonly RestoreAdmission _admission;
-    private readonly RestoreBoundary _boundary;
-    private readonly RestorePlacer _placer;
-    private readonly RestoreSweeper _sweeper;
+    private readonly SnapshotDeleter _deleter = new(volume);
+    private readonly UnplannedRestore _unplanned = new(volume, directories, source, space, client, files, remover);
+    private readonly RestoreSurvey _survey = new(volume, source, present, client);
+    private readonly RestorePlanner _planner = new(volume, source, present, client);
+    private readonly RestoreAdmission _admission = new(volume, present, client);
+    private readonly RestorePlacer _placer = new(volume, directories, source, client, files, remover, boundary);
+    private readonly RestoreSweeper _sweeper =
+        new(volume, directories, source, new QuotaTable(volume), client, files, remover);
 
-    /// <param name="view">Reads the snapshot to restore.</param>
-    public Restorer(Volume volume, Directory directories, Volume view, SpaceCheck space, RestoreClient client)
+    public static Restorer For(Volume volume, Directory directories, SpaceCheck space, RestoreClient client)
     {
-        (_volume, _source, _present, _space, _client) = (volume, view, volume.NewView(), space, client);
-        var files = new FileRestorer(volume, _source, client);
-        _deleter = new SnapshotDeleter(volume);
-        _remover = new TreeRemover(volume, directories, client);
-        _unplanned = new UnplannedRestore(volume, directories, _source, space, client, files, _remover);
-        _survey = new RestoreSurvey(volume, _source, _present, client);
-        _planner = new RestorePlanner(volume, _source, _present, client);
-        _admission = new RestoreAdmission(volume, _present, client);
-        _boundary = new RestoreBoundary(volume, _present);
-        _placer = new RestorePlacer(volume, directories, _source, client, files, _remover, _boundary);
-        _sweeper = new RestoreSweeper(volume, directories, _source, new QuotaTable(volume), client, files, _remover);
+        Volume source = volume.NewView(), present = volume.NewView();
+        return new Restorer(volume, directories, source, present, space, client,
+            new FileRestorer(volume, source, client), new TreeRemover(volume, directories, client),
+            new RestoreBoundary(volume, present));
     }
 
-    public bool IsDue => _volume.Super.Snapshots.RestoreBlock != 0 && !IsPaused;
+    public bool IsDue => volume.Super.Snapshots.RestoreBlock != 0 && !IsPaused;
 
-    private bool IsPaused => RestoreJobs.ReservationOf(_volume) == Reservation.Paused;
+    private bool IsPaused => RestoreJobs.ReservationOf(volume) == Reservation.Paused;
 
-    private ref RestoreJob Job => ref RestoreJobs.Change(_volume);
+    private ref RestoreJob Job => ref RestoreJobs.Change(volume);
 
-    private ref RestoreStatus Status => ref _volume.ChangeSuper().Snapshots.Restore;
+    private ref RestoreStatus Status => ref volume.ChangeSuper().Snapshots.Restore;
 
-    private bool IsPlanning => Job.IsPlanned && !_volume.Super.RestorePlan.HasBegun;
+    private bool IsPlanning => Job.IsPlanned && !volume.Super.RestorePlan.HasBegun;
 
     /// <summary>Unlike the free blocks, this does not fall when the table of versions takes of its reserve.</summary>
-    private long UnreservedBlocks => _volume.Zones.FreeIn(Reach.Wide) - _volume.Space.BlocksForVersions;
+    private long UnreservedBlocks => volume.Zones.FreeIn(Reach.Wide) - volume.Space.BlocksForVersions;
 
     /// <param name="clockNanos">0 if the time is not known.</param>
     public bool IsRetryDue(long clockNanos) => clockNanos != 0 && IsPaused
-        && clockNanos - RestoreJobs.Get(_volume).PausedNanos is < 0 or >= RetryNanos;
+        && clockNanos - RestoreJobs.Get(volume).PausedNanos is < 0 or >= RetryNanos;
 
     public void Step(in ExecutionContext context)
     {
-        bool awaitsUndo = _volume.Catalog.Find(Status.Undo) is >= 0 and var undo
-            && _volume.Catalog[undo].Flags == SnapshotFlags.Pending;
+        bool awaitsUndo = volume.Catalog.Find(Status.Undo) is >= 0 and var undo
+            && volume.Catalog[undo].Flags == SnapshotFlags.Pending;
         if (Job.Stage == RestoreStage.Ending && !(awaitsUndo && Job.IsPlanned))
         {
             Free(context.ClockNanos);
@@ -81,30 +70,30 @@ internal sealed class Restorer
     {
         Status = Status with { Phase = RestorePhase.Running, Error = Errno.Ok };
         // The requester's final Fsync reads this too, so its reply waits until no mount caches what the step changes.
-        _volume.Touched?.ReadObject(SnapshotWire.Directory.Inode);
-        _client.BeginStep(context);
-        _remover.BeginStep();
+        volume.Touched?.ReadObject(SnapshotWire.Directory.Inode);
+        client.BeginStep(context);
+        remover.BeginStep();
         _placer.BeginStep();
-        Select(_source, Status.Source);
+        Select(source, Status.Source);
         if (IsPlanning)
         {
-            Plan(Caller.ForReplicas(_volume, context));
+            Plan(Caller.ForReplicas(volume, context));
         }
         if (Job.Reservation != Reservation.None)
         {
             Change();
         }
-        while (!Job.IsPlanned && Job.Stage != RestoreStage.Ending && _client.Spend())
+        while (!Job.IsPlanned && Job.Stage != RestoreStage.Ending && client.Spend())
         {
-            _unplanned.Move(Caller.ForReplicas(_volume, context));
+            _unplanned.Move(Caller.ForReplicas(volume, context));
         }
-        EndStep(_client.Status, context.ClockNanos);
+        EndStep(client.Status, context.ClockNanos);
     }
 
     private void EndStep(Errno status, long clockNanos)
     {
         // Blocks that are deferred become free by themselves.
-        bool mayGetSpace = status == Errno.ENOSPC && Job.IsPlanned && _volume.Super.FirstDeferred != 0;
+        bool mayGetSpace = status == Errno.ENOSPC && Job.IsPlanned && volume.Super.FirstDeferred != 0;
         if (status is Errno.Ok or Errno.EAGAIN || mayGetSpace)
         {
             return;
@@ -115,35 +104,30 @@ internal sealed class Restorer
             Status = Status with { Error = Errno.EAGAIN };
             return;
         }
-        RestoreJobs.End(_volume, status);
+        RestoreJobs.End(volume, status);
     }
 
     private void Select(Volume view, uint snapshot)
     {
-        view.Version = _volume.Version;
-        if (_volume.Catalog.FindReadable(snapshot) is >= 0 and var place)
+        if (!view.TrySelect(snapshot))
         {
-            view.Select(_volume.Catalog[place]);
-        }
-        else
-        {
-            _client.Fail(Errno.ESTALE);
+            client.Fail(Errno.ESTALE);
         }
     }
 
     private void Plan(scoped in Caller caller)
     {
-        Select(_present, Status.Undo);
-        if (_volume.Super.IsCounting)
+        Select(present, Status.Undo);
+        if (volume.Super.IsCounting)
         {
             // Files do not know their quota trees yet, and the scan waits for the holder of the whole drive.
-            _client.Recall(all: false);
+            client.Recall(all: false);
         }
-        while (IsPlanning && Job.Stage != RestoreStage.Ending && _client.Spend())
+        while (IsPlanning && Job.Stage != RestoreStage.Ending && client.Spend())
         {
-            if (!_space.HasBlocks(MaxBlocksPerMove, caller, forName: true, Reach.Wide))
+            if (!space.HasBlocks(MaxBlocksPerMove, caller, forName: true, Reach.Wide))
             {
-                _client.Fail(Errno.ENOSPC);
+                client.Fail(Errno.ENOSPC);
                 return;
             }
             switch (Job.Stage)
@@ -168,15 +152,15 @@ internal sealed class Restorer
     private void Change()
     {
         Job.Reservation = Reservation.Spending;
-        _boundary.BeginStep();
+        boundary.BeginStep();
         long blocksLeftToOthers = UnreservedBlocks - Job.ReservedBlocks;
-        long inodesLeftToOthers = _volume.Space.InodesAvailable - Job.ReservedInodes;
-        while (Job.Stage != RestoreStage.Ending && _client.Spend())
+        long inodesLeftToOthers = volume.Space.InodesAvailable - Job.ReservedInodes;
+        while (Job.Stage != RestoreStage.Ending && client.Spend())
         {
             Move();
         }
         Job.ReservedBlocks = Math.Clamp(UnreservedBlocks - blocksLeftToOthers, 0, Job.ReservedBlocks);
-        Job.ReservedInodes = Math.Clamp(_volume.Space.InodesAvailable - inodesLeftToOthers, 0, Job.ReservedInodes);
+        Job.ReservedInodes = Math.Clamp(volume.Space.InodesAvailable - inodesLeftToOthers, 0, Job.ReservedInodes);
         if (Job.Stage != RestoreStage.Ending)
         {
             Job.Reservation = Reservation.Held;
@@ -201,20 +185,20 @@ internal sealed class Restorer
 
     private void Free(long clockNanos)
     {
-        Job.Inodes.Free(_volume, MaxFreedPerStep);
+        Job.Inodes.Free(volume, MaxFreedPerStep);
         if (Job.Inodes.Blocks > 0)
         {
             return;
         }
-        if (IsPlanning && _volume.Catalog.FindReadable(Status.Undo) is >= 0 and var undo)
+        if (IsPlanning && volume.Catalog.FindReadable(Status.Undo) is >= 0 and var undo)
         {
             _deleter.Withdraw(undo, clockNanos);
         }
         // A dry run is not the last restore.
         RestorePhase phase = (Job.Options & RestoreOptions.DryRun) != 0 ? RestorePhase.None : RestorePhase.Ended;
-        ref SnapshotState state = ref _volume.ChangeSuper().Snapshots;
-        _volume.FreeSystemBlock(Job.PathBlock);
-        _volume.FreeSystemBlock(state.RestoreBlock);
+        ref SnapshotState state = ref volume.ChangeSuper().Snapshots;
+        volume.FreeSystemBlock(Job.PathBlock);
+        volume.FreeSystemBlock(state.RestoreBlock);
         (state.RestoreBlock, Status) = (0, Status with { Phase = phase });
     }
 }

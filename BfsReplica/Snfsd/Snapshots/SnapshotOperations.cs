@@ -125,11 +125,10 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
     private Errno FindPath(uint source, ReadOnlySpan<byte> path, out uint top)
     {
         top = 0;
-        if (volume.Catalog.FindReadable(source) is not (>= 0 and var place))
+        if (!view.TrySelect(source))
         {
             return Errno.ESTALE;
         }
-        view.Select(volume.Catalog[place]);
         uint number = FileHandle.Root.Inode;
         foreach (Range part in path.IsEmpty ? default : path.Split((byte)'/'))
         {

@@ -30,7 +30,6 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
         WireReader rest = reader;
         FileHandle handle = rest.Handle();
         volume.Touched?.ReadObject(handle.Inode);
-        view.Version = volume.Version;
         if (op is FileOp.Statfs or FileOp.GetQuotas)
         {
             return op == FileOp.Statfs ? quotas.Statfs(FileHandle.Root.Inode, ref body) : Errno.EINVAL;
@@ -39,11 +38,11 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
         {
             return OnDirectory(op, ref rest, ref body);
         }
-        if (volume.Catalog.FindReadable(handle.Generation) is not (>= 0 and var place))
+        if (!view.TrySelect(handle.Generation))
         {
             return Errno.ESTALE;
         }
-        (view.Touched, caller.Volume) = (volume.Touched, Select(place));
+        (view.Touched, caller.Volume) = (volume.Touched, view);
         handles.BeginRequest(caller.LimitedClient, caller.Client);
         Errno status = op switch
         {
@@ -54,8 +53,6 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
         view.Touched = null;
         return status;
     }
-
-    private Volume Select(int place) => view.Select(volume.Catalog[place]);
 
     private Errno OnDirectory(FileOp op, ref WireReader reader, ref WireWriter body) => op switch
     {
@@ -86,7 +83,7 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
     }
 
     private Errno WithRoot(int place, ref WireWriter body) =>
-        Select(place).WithAttributes(FileHandle.Root.Inode, ref body);
+        view.Select(volume.Catalog[place]).WithAttributes(FileHandle.Root.Inode, ref body);
 
     private Errno Readdir(ref WireReader reader, ref WireWriter body)
     {

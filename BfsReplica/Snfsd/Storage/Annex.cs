@@ -1,8 +1,6 @@
-using System.Runtime.CompilerServices;
-
 namespace BfsReplica.Snfsd;
 
-/// <summary>Frozen numbers, below <see cref="Annex.Pages"/>.</summary>
+/// <summary>Frozen numbers: indexes into <see cref="Superblock.Annex"/>, which holds each page's block or 0.</summary>
 internal enum AnnexPage
 {
     RestoreNotes = 0,
@@ -17,8 +15,6 @@ internal enum AnnexPage
 /// </summary>
 internal static class Annex
 {
-    public const int Pages = 8;
-
     /// <summary>Empty if the page has no block.</summary>
     public static ReadOnlySpan<byte> Read(Volume volume, AnnexPage page) =>
         volume.Super.Annex[(int)page] is not 0 and var block ? volume.SystemBlock(block) : default;
@@ -41,11 +37,4 @@ internal static class Annex
             volume.ChangeSuper().Annex[(int)page] = 0;
         }
     }
-}
-
-/// <summary>The block of each <see cref="AnnexPage"/>, or 0.</summary>
-[InlineArray(Annex.Pages)]
-internal struct AnnexBlocks
-{
-    private long _first;
 }

@@ -42,11 +42,9 @@ internal readonly record struct DelegationMark(uint Bits)
     /// <summary>It is on its holder's list of recalled inodes.</summary>
     public bool IsRecalled => IsHeld && (Bits & RecalledBit) != 0;
 
-    /// <summary>It was created under the delegation, so no other client has ever seen it.</summary>
-    public bool IsPrivate => IsHeld && (Bits & PrivateBit) != 0;
-
     public DelegationMark AsRecalled() => new(AsSeen().Bits | RecalledBit);
 
+    /// <summary>For an inode that was created under the delegation: no other client has ever seen it.</summary>
     public DelegationMark AsPrivate() => new(Bits | PrivateBit);
 
     public DelegationMark AsSeen() => new(Bits & ~PrivateBit);

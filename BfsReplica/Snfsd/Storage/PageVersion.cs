@@ -19,7 +19,7 @@ internal struct PageVersion
     /// <summary>Of a copy: the birth of the content that it preserves, and its key in the tree of copies.</summary>
     public uint CopyBirth;
 
-    private LowHalves _low;
+    private InlineArray5<uint> _low;
     private uint _high;
 
     /// <summary>The root of the search tree of this page's copies.</summary>
@@ -44,11 +44,5 @@ internal struct PageVersion
     {
         (uint high, _low[link]) = Halves.Of(page);
         _high = (_high & ~(HighMask << (link * HighBits))) | (high << (link * HighBits));
-    }
-
-    [InlineArray(5)]
-    private struct LowHalves
-    {
-        private uint _first;
     }
 }

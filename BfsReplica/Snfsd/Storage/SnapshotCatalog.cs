@@ -7,9 +7,6 @@ internal sealed class SnapshotCatalog(Volume volume)
 {
     public const int MaxCount = 2 * SnapshotWire.MaxPerOrigin;
 
-    /// <summary>The most blocks that a new entry allocates.</summary>
-    public const int MaxNewBlocks = 2;
-
     /// <summary>Where <see cref="Find(uint)"/> last succeeded; only a hint, so it is not part of the state.</summary>
     private int _lastFound;
 

@@ -58,7 +58,7 @@ internal struct SnapshotState
     public SnapshotSchedule Schedule;
 
     /// <summary>The minutes since 1970 in which the schedule last took a snapshot for each period.</summary>
-    public PeriodMinutes Taken;
+    public InlineArray4<long> Taken;
 
     /// <summary>The minute of its last attempt.</summary>
     public long TriedMinute;
@@ -73,12 +73,6 @@ internal struct SnapshotState
 
     /// <summary>A <see cref="PageVersion"/> for each page of the region.</summary>
     public SystemFile Versions;
-}
-
-[InlineArray(4)]
-internal struct PeriodMinutes
-{
-    private long _first;
 }
 
 /// <summary>

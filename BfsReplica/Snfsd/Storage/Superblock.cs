@@ -97,7 +97,7 @@ internal struct Superblock
     private uint _deferredBlocksHigh;
     private uint _unclaimedBlocksHigh;
     private uint _claimedBlocksHigh;
-    private LaterZones _laterZones;
+    private InlineArray7<Zone> _laterZones;
 
     // Zero before version 8.
     public Generations Generations;
@@ -119,7 +119,7 @@ internal struct Superblock
     /// <summary>The blocks beyond the founding size that the zones count.</summary>
     public long AddedBlocks;
     public SnapshotState Snapshots;
-    public BulkCursors Bulk;
+    public InlineArray8<BulkCursor> Bulk;
 
     // Zero before version 9.
     public LockClock LockClock;
@@ -131,7 +131,7 @@ internal struct Superblock
     public RestorePlan RestorePlan;
 
     /// <summary>The page has room for a few more numbers. Anything larger belongs in the annex.</summary>
-    public AnnexBlocks Annex;
+    public InlineArray8<long> Annex;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;
@@ -178,12 +178,6 @@ internal struct Superblock
         {
             _laterZones[index - 1] = zone;
         }
-    }
-
-    [InlineArray((int)Reach.Wide - 1)]
-    private struct LaterZones
-    {
-        private Zone _first;
     }
 }
 

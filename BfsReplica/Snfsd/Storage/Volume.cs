@@ -28,6 +28,9 @@ internal sealed class Volume
     private readonly BlockMap _wideSystem;
     private uint _epoch;
 
+    /// <summary>Of a view: the instance that it was made from.</summary>
+    private Volume? _live;
+
     /// <param name="ownerUid">The owner of the root directory, if the region is blank.</param>
     /// <param name="ownerGid">Its group.</param>
     /// <param name="sharedRoot">Everybody may create files in it, and remove only their own.</param>
@@ -73,13 +76,25 @@ internal sealed class Volume
     public long SnapshotClockNanos { get; private set; }
 
     /// <summary>Another instance over the same region, in which a snapshot can be selected.</summary>
-    public Volume NewView() => new(_region, _layout) { Version = Version };
+    public Volume NewView() => new(_region, _layout) { _live = this };
 
     /// <summary>From now on inodes and blocks read as they were in a snapshot, and must not be changed.</summary>
     public Volume Select(in Snapshot snapshot)
     {
         (SnapshotId, _epoch, SnapshotClockNanos) = (snapshot.Id, snapshot.Epoch, snapshot.ClockNanos);
+        Version = _live!.Version;
         return this;
+    }
+
+    /// <returns>False if no readable snapshot has this ID.</returns>
+    public bool TrySelect(uint id)
+    {
+        int place = Catalog.FindReadable(id);
+        if (place >= 0)
+        {
+            Select(Catalog[place]);
+        }
+        return place >= 0;
     }
 
     public FileHandle HandleOf(uint number, in Inode inode) =>
@@ -325,6 +340,25 @@ internal sealed class Volume
 
     public ref PartialDelegation ChangeDelegation(int slot) =>
         ref _region.Modify<PartialDelegation>(OffsetOf(Super.Delegations.Slots[slot].Block));
+
+    /// <summary>Sets <see cref="Own"/> to the delegation of a request's client.</summary>
+    public void FindOwnDelegation(int client) => Own = Super.Delegations.ActiveSlotOf(client) is >= 0 and var slot
+        ? new OwnDelegation(DelegationMark.Held(slot, Super.Delegations.Slots[slot].Serial),
+            GetDelegation(slot).GrantedNanos)
+        : default;
+
+    public void EndDelegation(int slot)
+    {
+        ref DelegationTable table = ref ChangeSuper().Delegations;
+        FreeSystemBlock(table.Slots[slot].Block);
+        ChangeSuper().Snapshots.AwaitedSlots &= ~(1UL << slot);
+        table.Slots[slot].Block = 0;
+        table.Count--;
+        if (slot == Own.Slot)
+        {
+            Own = default;
+        }
+    }
 
     public BlockMap MapOf(in DeferredFree entry) =>
         entry.IsShared ? MapOf(entry.Flags) : SystemMap(MapOf(entry.Flags).Reach);

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace BfsReplica.Snfsd;
@@ -18,14 +17,7 @@ internal readonly record struct Zone(uint Free, uint Hint, uint FreedHint)
 [StructLayout(LayoutKind.Sequential)]
 internal readonly record struct BulkCursor(uint Next, uint End);
 
-/// <summary>One for each zone.</summary>
-[InlineArray((int)Reach.Wide)]
-internal struct BulkCursors
-{
-    private BulkCursor _first;
-}
-
-/// <summary>How many zones a kind of pointer reaches.</summary>
+/// <summary>How many zones a kind of pointer reaches. The <see cref="Superblock"/> has room for eight.</summary>
 internal enum Reach
 {
     /// <summary>31 bits, as in directories; used for all metadata.</summary>
