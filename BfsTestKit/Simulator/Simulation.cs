@@ -106,7 +106,6 @@ internal sealed class Simulation : ISimulation
     public AgreementChecker Agreement { get; }
     public History History { get; } = new();
 
-    /// <summary>Event counts by name.</summary>
     public Tally Tally { get; } = new();
     public IReadOnlyList<ReplicaNode> Replicas => _replicas;
     public IReadOnlyList<ClientNode> Clients => _clients;
@@ -259,11 +258,6 @@ internal sealed class Simulation : ISimulation
                 // Every replacement machine must eventually take part.
                 return false;
             }
-            if (Array.Exists(_replicas,
-                r => IsCorrect(r) && (r.IsRecovering || (Options.AllSpeak && r.Replica.IsSilent))))
-            {
-                return false;
-            }
             foreach (ReplicaNode node in _replicas)
             {
                 if (!IsCorrect(node))
@@ -272,7 +266,8 @@ internal sealed class Simulation : ISimulation
                 }
                 Replica replica = node.Replica;
                 common ??= replica.LastCommitted;
-                if (replica.LastCommitted != common || replica.LastExecuted != common
+                if (node.IsRecovering || (Options.AllSpeak && replica.IsSilent)
+                    || replica.LastCommitted != common || replica.LastExecuted != common
                     || replica.StableCheckpoint != LastCheckpointBefore(replica.LastCommitted))
                 {
                     return false;

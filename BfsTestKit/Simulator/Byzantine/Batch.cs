@@ -33,17 +33,14 @@ internal sealed class Batch
     public View View { get; set; }
     public SeqNum Seq { get; set; }
     public long TimeNanos { get; set; }
-    public ReplicaId Primary { get; }
+    public ReplicaId Primary { get; set; }
     public List<(byte[] Bytes, ClientId Client, Digest Digest)> Entries { get; } = [];
 
     public static Batch? TryRead(byte[] message, MessageFormat format) =>
         PrePrepare.TryParse(message, format, out PrePrepare prePrepare) ? new Batch(prePrepare, format) : null;
 
     /// <summary>The message, authentic; a batch without requests is the null batch.</summary>
-    public byte[] Write(FaultyReplica self) => Write(self, Primary.Value);
-
-    /// <summary>The same under the name of another primary.</summary>
-    public byte[] Write(FaultyReplica self, int primary)
+    public byte[] Write(FaultyReplica self)
     {
         BfsAssert.That(Entries.Count <= MaxEntries);
         int payload = Entries.Sum(e => e.Bytes.Length);
@@ -58,8 +55,7 @@ internal sealed class Batch
         }
         long time = Entries.Count == 0 ? 0 : TimeNanos;
         Digest digest = PrePrepare.BatchDigest(time, Entries.Count, scratch);
-        PrePrepare.WriteHeader(message, self.Format, View, Seq, time, digest, Entries.Count, new ReplicaId(primary),
-            payload);
+        PrePrepare.WriteHeader(message, self.Format, View, Seq, time, digest, Entries.Count, Primary, payload);
         return self.Seal(message);
     }
 

@@ -36,8 +36,7 @@ internal sealed class Conspirator(FaultyReplica self) : ISendStrategy
                 && _told.TryGetValue(Batch.NumbersOf(message), out Digest told):
                 send(Batch.WithDigest(self, (byte[])message.Clone(), told));
                 break;
-            case MessageTag.ViewChange when ViewChange.TryParse(message, self.Config, out ViewChange honest)
-                && honest.Replica.Value == self.Address:
+            case MessageTag.ViewChange when self.IsViewChangeOf(self.Address, message, out ViewChange honest):
                 self.Count(this);
                 send(Claim(honest));
                 break;

@@ -33,8 +33,7 @@ internal sealed class Divider(FaultyReplica self) : ISendStrategy, IListener
         }
         else if (!(tag == MessageTag.Checkpoint && to != _ahead)
             && !(tag == MessageTag.NewView && self.Leads(self.Engine.View))
-            && !(tag == MessageTag.ViewChange && ViewChange.TryParse(message, self.Config, out ViewChange own)
-                && own.Replica.Value == self.Address && self.Leads(own.View)))
+            && !(self.IsViewChangeOf(self.Address, message, out ViewChange own) && self.Leads(own.View)))
         {
             send(message);
         }
@@ -42,16 +41,14 @@ internal sealed class Divider(FaultyReplica self) : ISendStrategy, IListener
 
     public void Hear(int from, byte[] message)
     {
-        MessageTag tag = FaultyReplica.TagOf(message);
-        if (tag == MessageTag.PrePrepare && PrePrepare.TryParse(message, self.Format, out PrePrepare proposal)
+        if (PrePrepare.TryParse(message, self.Format, out PrePrepare proposal)
             && Batch.TryRead(message, self.Format) is { } batch
             && batch.Entries.TrueForAll(e => e.Bytes.Length > PrePrepare.SeparateEntryBytes)
             && proposal.RequestCount > 0)
         {
             _proposal = message;
         }
-        if (tag != MessageTag.ViewChange || !ViewChange.TryParse(message, self.Config, out ViewChange other)
-            || other.Replica.Value != from || !self.Leads(other.View) || other.View < _view)
+        if (!self.IsViewChangeOf(from, message, out ViewChange other) || !self.Leads(other.View) || other.View < _view)
         {
             return;
         }
@@ -114,9 +111,9 @@ internal sealed class Divider(FaultyReplica self) : ISendStrategy, IListener
         if (_proposal is not null && Batch.TryRead(_proposal, self.Format) is { } batch)
         {
             // A little later, or it would be there before the view.
-            (batch.View, batch.Seq) = (_view, checkpoint.Next);
+            (batch.View, batch.Seq, batch.Primary) = (_view, checkpoint.Next, new ReplicaId(self.Address));
             batch.TimeNanos++;
-            byte[] proposal = batch.Write(self, self.Address);
+            byte[] proposal = batch.Write(self);
             self.After(_commitDelayMicros, () => self.SendToOthers(proposal));
         }
     }

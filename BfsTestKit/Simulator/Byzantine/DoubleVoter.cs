@@ -18,8 +18,7 @@ internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
 
     public void Hear(int from, byte[] message)
     {
-        if (FaultyReplica.TagOf(message) != MessageTag.PrePrepare
-            || !PrePrepare.TryParse(message, self.Format, out PrePrepare proposal)
+        if (!PrePrepare.TryParse(message, self.Format, out PrePrepare proposal)
             || proposal.Primary.Value != from || Batch.TryRead(message, self.Format) is not { } batch)
         {
             return;
@@ -29,7 +28,10 @@ internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
         if ((proposal.Flags & PrePrepareFlags.Anew) != 0)
         {
             self.Count(this);
-            Vote(batch, digest, except: _firstTo);
+            foreach (int to in self.Others.Where(other => other != _firstTo))
+            {
+                VoteTo(to, batch, digest);
+            }
         }
         else if (batch.Entries.Find(e => e.Client == _client) is { Bytes: not null } doubted
             && _first.TryAdd(numbers, digest))
@@ -63,14 +65,6 @@ internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
         int size = builder.Finish(batch.View, self.Engine.StableCheckpoint, self.Engine.LastCommitted,
             new ReplicaId(self.Address));
         self.Send(primary, self.Seal(buffer[..size]));
-    }
-
-    private void Vote(Batch batch, Digest digest, int except)
-    {
-        foreach (int to in self.Others.Where(other => other != except))
-        {
-            VoteTo(to, batch, digest);
-        }
     }
 
     private void VoteTo(int to, Batch batch, Digest digest)

@@ -22,7 +22,6 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     public ProvenViewChange ViewChanges => field ??= new ProvenViewChange(this);
     public Replica Engine => node.Replica;
 
-    /// <summary>Its memory.</summary>
     public PagedState Pages => node.State;
 
     /// <inheritdoc cref="SimNode.Withhold"/>
@@ -129,6 +128,10 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     /// <summary>Makes the MAC for one replica wrong, or the signature; the message must be a copy.</summary>
     public void Spoil(byte[] message, int replica) =>
         message[message.Length - (Format.Signed ? 1 : (N - replica) * MessageHeader.TagBytes)] ^= 1;
+
+    /// <summary>Reads a message if it is a VIEW-CHANGE in a replica's name.</summary>
+    public bool IsViewChangeOf(int replica, byte[] message, out ViewChange parsed) =>
+        ViewChange.TryParse(message, Config, out parsed) && parsed.Replica.Value == replica;
 
     /// <summary>For a message that is known to be one.</summary>
     public ViewChange ParseViewChange(byte[] message)

@@ -11,13 +11,12 @@ internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        MessageTag tag = FaultyReplica.TagOf(message);
         if (to >= self.N && Reply.TryParse(message, self.Format, out Reply reply))
         {
             SendReplies(reply, send);
         }
         send(message);
-        if (to == _victim && tag == MessageTag.PrePrepare && Batch.TryRead(message, self.Format) is { } batch)
+        if (to == _victim && Batch.TryRead(message, self.Format) is { } batch)
         {
             SendVotes(MessageTag.Prepare, batch, Batch.DigestOf(message), send);
             SendVotes(MessageTag.Commit, batch, Batch.DigestOf(message), send);
@@ -58,16 +57,13 @@ internal sealed class Substitutor(FaultyReplica self) : ISendStrategy
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        MessageTag tag = FaultyReplica.TagOf(message);
-        if (tag == MessageTag.Reply && Reply.TryParse(message, self.Format, out Reply reply) && reply.HasResult
-            && reply.Result.Length > 0)
+        if (Reply.TryParse(message, self.Format, out Reply reply) && reply.HasResult && reply.Result.Length > 0)
         {
             message = (byte[])message.Clone();
             message[Reply.HeaderBytes + self.Random.Below(reply.Result.Length)]++;
             self.Count(this);
         }
-        else if (to == _victim && tag == MessageTag.PrePrepare
-            && PrePrepare.TryParse(message, self.Format, out PrePrepare prePrepare))
+        else if (to == _victim && PrePrepare.TryParse(message, self.Format, out PrePrepare prePrepare))
         {
             message = _requests ? WithOtherRequest(prePrepare) : WithOtherTime(message);
         }

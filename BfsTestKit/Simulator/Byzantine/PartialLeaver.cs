@@ -39,8 +39,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
         {
             send(message);
         }
-        else if (tag == MessageTag.ViewChange && ViewChange.TryParse(message, _self.Config, out ViewChange honest)
-            && honest.Replica.Value == _self.Address)
+        else if (_self.IsViewChangeOf(_self.Address, message, out ViewChange honest))
         {
             send(WordFor(to, honest.View, message));
         }
@@ -55,9 +54,8 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
     /// <summary>Follows the first VIEW-CHANGE that it receives, ahead of the others.</summary>
     public void Hear(int from, byte[] message)
     {
-        if (FaultyReplica.TagOf(message) == MessageTag.ViewChange
-            && ViewChange.TryParse(message, _self.Config, out ViewChange other)
-            && other.Replica.Value == from && other.View >= _self.Engine.View && !_said.ContainsKey(other.View.Value))
+        if (_self.IsViewChangeOf(from, message, out ViewChange other) && other.View >= _self.Engine.View
+            && !_said.ContainsKey(other.View.Value))
         {
             LeaveFor(other.View);
         }

@@ -22,7 +22,7 @@ internal sealed class Equivocator(FaultyReplica self) : ISendStrategy
         {
             send(message);
         }
-        else if (tag == MessageTag.PrePrepare && Batch.TryRead(message, self.Format) is { } batch)
+        else if (Batch.TryRead(message, self.Format) is { } batch)
         {
             Change(batch);
             byte[] changed = batch.Write(self);
@@ -78,7 +78,7 @@ internal sealed class Relabeller(FaultyReplica self) : ISendStrategy
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        if (to < self.N && (_group >> to & 1) != 0 && FaultyReplica.TagOf(message) == MessageTag.PrePrepare
+        if (to < self.N && (_group >> to & 1) != 0
             && Batch.TryRead(message, self.Format) is { Entries.Count: > 0 } batch)
         {
             Digest digest = Batch.DigestOf(message);
@@ -165,7 +165,7 @@ internal sealed class Starver(FaultyReplica self) : ISendStrategy
             self.Count(this);
             return;
         }
-        if (FaultyReplica.TagOf(message) == MessageTag.PrePrepare && Batch.TryRead(message, self.Format) is { } batch
+        if (Batch.TryRead(message, self.Format) is { } batch
             && batch.Entries.RemoveAll(e => e.Client == self.Config.Clients[_client].Id) > 0)
         {
             self.Count(this);

@@ -24,9 +24,7 @@ internal sealed class StaleReader(FaultyReplica self, bool keepsCommits = false)
 
     public void Hear(int from, byte[] message)
     {
-        if (from < self.N || FaultyReplica.TagOf(message) != MessageTag.Request
-            || !Request.TryParse(message, self.Format, out Request request)
-            || !request.ReadOnly)
+        if (from < self.N || !Request.TryParse(message, self.Format, out Request request) || !request.ReadOnly)
         {
             return;
         }

@@ -23,14 +23,12 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        MessageTag tag = FaultyReplica.TagOf(message);
-        if (tag == MessageTag.ViewChange && ViewChange.TryParse(message, self.Config, out ViewChange honest)
-            && honest.Replica.Value == self.Address && self.Leads(honest.View))
+        if (self.IsViewChangeOf(self.Address, message, out ViewChange honest) && self.Leads(honest.View))
         {
             Claim(honest.View);
             message = Said(self.Address);
         }
-        else if (tag == MessageTag.NewView && _staysWithIt)
+        else if (FaultyReplica.TagOf(message) == MessageTag.NewView && _staysWithIt)
         {
             return;
         }
@@ -39,9 +37,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
 
     public void Hear(int from, byte[] message)
     {
-        if (FaultyReplica.TagOf(message) != MessageTag.ViewChange
-            || !ViewChange.TryParse(message, self.Config, out ViewChange honest)
-            || honest.Replica.Value != from || honest.View < self.Engine.View)
+        if (!self.IsViewChangeOf(from, message, out ViewChange honest) || honest.View < self.Engine.View)
         {
             return;
         }

@@ -16,8 +16,7 @@ internal sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        if (to < self.N && ViewChange.TryParse(message, self.Config, out ViewChange honest)
-            && honest.Replica.Value == self.Address)
+        if (to < self.N && self.IsViewChangeOf(self.Address, message, out ViewChange honest))
         {
             self.Count(this);
             if (!_sameToAll || !ReferenceEquals(_lastTrue, message))
@@ -212,7 +211,7 @@ internal sealed class Deserter : ISendStrategy
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        if (ViewChange.TryParse(message, _self.Config, out ViewChange honest) && honest.Replica.Value == _self.Address)
+        if (_self.IsViewChangeOf(_self.Address, message, out ViewChange honest))
         {
             _self.ViewChanges.Learn(honest);
         }

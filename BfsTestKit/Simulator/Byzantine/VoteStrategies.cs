@@ -54,23 +54,21 @@ internal sealed class FalseProphet : ISendStrategy
     private void Lie(FaultyReplica self)
     {
         SeqNum next = self.Engine.LastCommitted + 1 + self.Random.Below(self.Config.LogSize);
-        var id = new ReplicaId(self.Address);
         byte[] message;
         if (self.Random.PerMille(500))
         {
-            message = new byte[Vote.SizeFor(self.Format)];
-            Vote.Write(message, MessageTag.Committed, self.Format, self.Engine.View, next, self.Random.NextDigest(),
-                id);
+            message = self.WriteVote(MessageTag.Committed, self.Engine.View, next, self.Random.NextDigest());
         }
         else
         {
             long period = self.Config.CheckpointPeriod;
             var seq = new SeqNum((next.Value / period * period) + (period * self.Random.Choose(1, 2, 1000)));
             message = new byte[Checkpoint.SizeFor(self.Format)];
-            Checkpoint.Write(message, self.Format, seq, self.Random.NextDigest(), id);
+            Checkpoint.Write(message, self.Format, seq, self.Random.NextDigest(), new ReplicaId(self.Address));
+            self.Seal(message);
         }
         self.Count(this);
-        self.SendToOthers(self.Seal(message));
+        self.SendToOthers(message);
     }
 }
 

@@ -14,9 +14,6 @@ namespace BfsSim.Checkers;
 /// </summary>
 internal sealed class AgreementChecker(ClusterConfig config) : IReplicaObserver, IRestartObserver
 {
-    private readonly int _checkpointPeriod = config.CheckpointPeriod;
-    private readonly int _maxFaulty = config.F;
-
     /// <summary>A crash-only view drops whatever follows a gap, so only an execution locks a batch in.</summary>
     private readonly bool _quorumLocksIn = config.Tolerates == FaultModel.Byzantine;
     private readonly bool[] _faulty = new bool[config.N];
@@ -101,7 +98,7 @@ internal sealed class AgreementChecker(ClusterConfig config) : IReplicaObserver,
     {
         foreach ((SeqNum seq, SortedDictionary<long, ulong> views) in _preparedAt)
         {
-            foreach ((long view, _) in views.Where(v => BitOperations.PopCount(v.Value) > _maxFaulty))
+            foreach ((long view, _) in views.Where(v => BitOperations.PopCount(v.Value) > config.F))
             {
                 _mayHaveSurvived.Add((seq, _prepared[(new View(view), seq)]));
             }
@@ -170,7 +167,7 @@ internal sealed class AgreementChecker(ClusterConfig config) : IReplicaObserver,
             SimulationException.Require(locked is null || locked == batch,
                 $"in v{view} {seq} prepared as {batch}, though in an earlier view f+1 correct replicas prepared "
                 + $"{locked}");
-            if (BitOperations.PopCount(who) > _maxFaulty)
+            if (BitOperations.PopCount(who) > config.F)
             {
                 locked = batch;
             }
@@ -181,7 +178,7 @@ internal sealed class AgreementChecker(ClusterConfig config) : IReplicaObserver,
     {
         bool found = _preparedAt.TryGetValue(seq, out SortedDictionary<long, ulong>? views)
             && views.Any(v => _prepared[(new View(v.Key), seq)] == batch
-            && BitOperations.PopCount(v.Value) > _maxFaulty);
+            && BitOperations.PopCount(v.Value) > config.F);
         SimulationException.Require(found || IsAside(replica) || _mayHaveSurvived.Contains((seq, batch)),
             $"{replica} takes {seq} for committed as {batch}, which f+1 correct replicas prepared in no view");
     }
@@ -246,7 +243,7 @@ internal sealed class AgreementChecker(ClusterConfig config) : IReplicaObserver,
         Agree(_batches, seq, batch, replica, "committed batch");
         RequirePrepared(replica, seq, batch);
         Committed?.Invoke(replica, seq, batch);
-        if (seq.Value % _checkpointPeriod == 0)
+        if (seq.Value % config.CheckpointPeriod == 0)
         {
             SimulationException.Require(_ownCheckpoints[replica.Value].TryGetValue(seq, out Digest own),
                 $"{replica} took no checkpoint at {seq}");

@@ -29,7 +29,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
     public void Heard(int replica, byte[] message)
     {
         NoteNewView(replica, message);
-        if (!IsA(MessageTag.Request, message) || !Request.TryParse(message, _format, out Request request))
+        if (!Request.TryParse(message, _format, out Request request))
         {
             return;
         }
@@ -46,7 +46,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
 
     private void NoteNewView(int replica, byte[] message)
     {
-        if (IsA(MessageTag.NewView, message) && NewView.TryParse(message, config, out NewView newView))
+        if (NewView.TryParse(message, config, out NewView newView))
         {
             _newViews.Add((replica, newView.View, newView.Checkpoint + newView.BatchCount));
         }
@@ -61,12 +61,12 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
             return;
         }
         NoteNewView(replica, message);
-        if (IsA(MessageTag.Checkpoint, message) && Checkpoint.TryParse(message, _format, out Checkpoint checkpoint))
+        if (Checkpoint.TryParse(message, _format, out Checkpoint checkpoint))
         {
             SimulationException.Require(agreement.IsCommittedState(id, checkpoint.Seq),
                 $"{id} announces checkpoint {checkpoint.Seq} before its batch has committed");
         }
-        else if (IsA(MessageTag.Reply, message) && Reply.TryParse(message, _format, out Reply reply)
+        else if (Reply.TryParse(message, _format, out Reply reply)
             && (reply.Flags & (ReplyFlags.Stale | ReplyFlags.MustSign)) == 0)
         {
             if (!_answers.TryGetValue(Question(reply), out List<Answer>? answers))
@@ -128,7 +128,4 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
                 $"replica {replica} answered a read from {state}, though {prepared} had prepared there");
         }
     }
-
-    private static bool IsA(MessageTag tag, byte[] message) =>
-        MessageHeader.TryReadTag(message, out MessageTag found) && found == tag;
 }

@@ -159,8 +159,7 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
 
     private void NoteNewView(int replica, byte[] message)
     {
-        if (MessageHeader.TryReadTag(message, out MessageTag tag) && tag == MessageTag.NewView
-            && NewView.TryParse(message, config, out NewView newView))
+        if (NewView.TryParse(message, config, out NewView newView))
         {
             _begun.Add((replica, newView.View));
             _newViews.Add((replica, newView.View, message));

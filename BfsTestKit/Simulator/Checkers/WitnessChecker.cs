@@ -52,7 +52,7 @@ internal sealed class WitnessChecker
     private void CheckResults(IService service)
     {
         var ordered = new Dictionary<string, HistoryEntry>();
-        var reads = new List<HistoryEntry>();
+        var reads = new List<WindowedRead>();
         foreach (HistoryEntry entry in _history.Where(Completed))
         {
             if (_placeOf.ContainsKey(Key(entry.Operation)))
@@ -63,7 +63,7 @@ internal sealed class WitnessChecker
             {
                 SimulationException.Require(service.IsReadOnly(entry.Operation),
                     "a completed operation was never executed");
-                reads.Add(entry);
+                reads.Add(Window(entry));
                 _rightAfter[entry] = [];
             }
         }
@@ -88,11 +88,10 @@ internal sealed class WitnessChecker
     }
 
     /// <summary>Executes the reads that may have taken place after this many operations.</summary>
-    private void TryReads(IService service, List<HistoryEntry> reads, long executed)
+    private void TryReads(IService service, List<WindowedRead> reads, long executed)
     {
-        foreach (HistoryEntry read in reads)
+        foreach ((HistoryEntry read, long earliest, long latest) in reads)
         {
-            (long earliest, long latest) = Window(read);
             if (executed < earliest || executed > latest)
             {
                 continue;
@@ -114,31 +113,27 @@ internal sealed class WitnessChecker
         return _result.AsSpan(0, length).SequenceEqual(read.Result);
     }
 
-    private readonly Dictionary<HistoryEntry, (long Earliest, long Latest)> _windows = [];
+    /// <summary>A read, and the range of positions that preceding and following ordered operations leave it.</summary>
+    private readonly record struct WindowedRead(HistoryEntry Entry, long Earliest, long Latest);
 
-    /// <summary>The range of positions that preceding and following ordered operations leave for a read.</summary>
-    private (long Earliest, long Latest) Window(HistoryEntry read)
+    private WindowedRead Window(HistoryEntry read)
     {
-        if (!_windows.TryGetValue(read, out (long Earliest, long Latest) window))
+        (long earliest, long latest) = (0, _order.Count);
+        foreach (HistoryEntry other in _history)
         {
-            window = (0, _order.Count);
-            foreach (HistoryEntry other in _history)
+            if (_placeOf.TryGetValue(Key(other.Operation), out long place))
             {
-                if (_placeOf.TryGetValue(Key(other.Operation), out long place))
+                if (other.Returned < read.Invoked)
                 {
-                    if (other.Returned < read.Invoked)
-                    {
-                        window.Earliest = Math.Max(window.Earliest, place);
-                    }
-                    if (other.Invoked > read.Returned)
-                    {
-                        window.Latest = Math.Min(window.Latest, place - 1);
-                    }
+                    earliest = Math.Max(earliest, place);
+                }
+                if (other.Invoked > read.Returned)
+                {
+                    latest = Math.Min(latest, place - 1);
                 }
             }
-            _windows[read] = window;
         }
-        return window;
+        return new WindowedRead(read, earliest, latest);
     }
 
     /// <summary>

@@ -20,7 +20,6 @@ internal sealed class EventQueue
     public void Deliver(long delayMicros, int from, int to, byte[] message) =>
         _queue.Enqueue(new SimEvent(from, to, message, null), (NowMicros + delayMicros, _order++));
 
-    /// <summary>Does something after a delay.</summary>
     public void After(long delayMicros, Action action) =>
         _queue.Enqueue(new SimEvent(0, 0, null, action), (NowMicros + Math.Max(delayMicros, 0), _order++));
 

@@ -68,6 +68,8 @@ internal sealed record SimOptions
     /// <summary>Clients beside the correct ones that break the protocol from the start.</summary>
     public required int FaultyClients { get; init; }
 
+    internal int Nodes => Replicas + Clients + FaultyClients;
+
     /// <summary>Times when one replica is cut off from everything for a while.</summary>
     public required int Outages { get; init; }
 

@@ -84,21 +84,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
             bool mayLie = config.Tolerates == FaultModel.Byzantine;
             if (random.PerMille(mayLie ? 150 : 400))
             {
-                // It stays correct, but may lose data, so it counts as one of the f faulty replicas.
-                bool decays = random.PerMille(500);
-                string what = decays ? "restart from bad sectors" : "restart without image";
-                At(random.Below(options.HealMicros), what, () =>
-                    StopThenStart(replica, node =>
-                    {
-                        if (decays)
-                        {
-                            node.Disk.Decay(random);
-                        }
-                        else
-                        {
-                            node.Disk.LoseImage();
-                        }
-                    }));
+                DrawDamage(replica);
             }
             else if (mayLie)
             {
@@ -110,6 +96,15 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
                 DrawCrash(replica);
             }
         }
+    }
+
+    /// <summary>The replica stays correct, but may lose data, so it counts as one of the f faulty replicas.</summary>
+    private void DrawDamage(int replica)
+    {
+        bool decays = random.PerMille(500);
+        Action<ReplicaNode> damage = decays ? node => node.Disk.Decay(random) : node => node.Disk.LoseImage();
+        At(random.Below(options.HealMicros), decays ? "restart from bad sectors" : "restart without image",
+            () => StopThenStart(replica, damage));
     }
 
     /// <summary>The replica is correct until it stops, and also after it has lost its disk.</summary>
@@ -320,13 +315,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
                 tally.Add("recovery of the primary");
             }
             node.Crash();
-            events.After(random.Below(LongestRebootMicros), () =>
-            {
-                if (node.Crashed && !_hasStopped[replica])
-                {
-                    node.Restart(recover: true);
-                }
-            });
+            RestartWithin(LongestRebootMicros, node, recover: true);
         });
     }
 
@@ -340,12 +329,14 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         }
         node.Crash();
         damage(node);
-        events.After(random.Below(LongestOutageMicros), () =>
-        {
-            if (node.Crashed && !_hasStopped[replica])
-            {
-                node.Restart();
-            }
-        });
+        RestartWithin(LongestOutageMicros, node, recover: false);
     }
+
+    private void RestartWithin(int micros, ReplicaNode node, bool recover) => events.After(random.Below(micros), () =>
+    {
+        if (node.Crashed && !_hasStopped[node.Address])
+        {
+            node.Restart(recover);
+        }
+    });
 }

@@ -28,7 +28,6 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
     private int _owned = -1;
     private FaultyReplica? _liar;
 
-    /// <summary>Starts a series of intrusions.</summary>
     public void Begin(int intrusions)
     {
         _left = intrusions;

@@ -49,9 +49,7 @@ internal sealed class SimKeyExchange(int replicas, ulong clusterSecret, ulong co
 
     public bool TryOpen(in NewKey message, ReplicaId self, Span<byte> key)
     {
-        Span<byte> signature = stackalloc byte[NewKey.SignatureBytes];
-        Sign(message.Principal, message.Signed, signature);
-        if (!signature.SequenceEqual(message.Signature))
+        if (!Verify(message.Principal, message.Signed, message.Signature))
         {
             return false;
         }

@@ -8,36 +8,23 @@ namespace BfsSim.Network;
 /// The network of §2.1: it loses, duplicates, delays, reorders and corrupts messages as the seed says, and may cut
 /// links, each direction on its own; once healed it does none of that.
 /// </summary>
-internal sealed class VirtualNetwork
+internal sealed class VirtualNetwork(SimOptions options, SimRandom random, EventQueue events)
 {
     /// <summary>More messages in flight than this indicate an endless exchange.</summary>
     private const int MaxInFlight = 200_000;
 
     private const int HealedDelayMicros = 100;
 
-    private readonly SimOptions _options;
-    private readonly SimRandom _random;
-    private readonly EventQueue _events;
-    private readonly ISendStrategy?[] _strategies;
-    private readonly Func<int, SimNode>?[] _twins;
-    private readonly int[] _cuts;
-    private readonly TrafficMeter _traffic;
-
-    public VirtualNetwork(SimOptions options, SimRandom random, EventQueue events)
-    {
-        (_options, _random, _events) = (options, random, events);
-        Nodes = options.Replicas + options.Clients + options.FaultyClients;
-        _twins = new Func<int, SimNode>?[options.Replicas];
-        _strategies = new ISendStrategy?[Nodes];
-        _cuts = new int[Nodes * Nodes];
-        _traffic = new TrafficMeter(options.Replicas, events);
-    }
+    private readonly ISendStrategy?[] _strategies = new ISendStrategy?[options.Nodes];
+    private readonly Func<int, SimNode>?[] _twins = new Func<int, SimNode>?[options.Replicas];
+    private readonly int[] _cuts = new int[options.Nodes * options.Nodes];
+    private readonly TrafficMeter _traffic = new(options.Replicas, events);
 
     /// <summary>Receives each message that a correct replica sends.</summary>
     public Action<int, byte[]>? Said { get; init; }
 
     /// <summary>Addresses: replicas come first, then clients.</summary>
-    public int Nodes { get; }
+    public int Nodes { get; } = options.Nodes;
     public bool Healed { get; private set; }
     public int InFlight { get; private set; }
     public long Sent { get; private set; }
@@ -155,25 +142,25 @@ internal sealed class VirtualNetwork
     public void Carry(int from, int to, byte[] message)
     {
         Sent++;
-        if (_cuts[(from * Nodes) + to] > 0 || (!Healed && _random.PerMille(_options.LossPerMille))
+        if (_cuts[(from * Nodes) + to] > 0 || (!Healed && random.PerMille(options.LossPerMille))
             || (Links is null ? 0 : Links.Transmit(from, to, message)) is not { } queuedMicros)
         {
             Lost++;
             return;
         }
-        int copies = !Healed && _random.PerMille(_options.DuplicationPerMille) ? 2 : 1;
+        int copies = !Healed && random.PerMille(options.DuplicationPerMille) ? 2 : 1;
         for (int i = 0; i < copies; i++)
         {
             SimulationException.Require(++InFlight <= MaxInFlight, $"more than {MaxInFlight} messages in flight");
             bool isShortcut = _strategies[from] is { HasNoDelay: true } || _strategies[to] is { HasNoDelay: true };
-            _events.Deliver(queuedMicros + (isShortcut ? 1 : Delay()), from, to, MaybeCorrupt(message));
+            events.Deliver(queuedMicros + (isShortcut ? 1 : Delay()), from, to, MaybeCorrupt(message));
         }
     }
 
     /// <summary>The same to every replica but the sender.</summary>
     public void CarryToReplicas(int from, byte[] message)
     {
-        foreach (int to in Enumerable.Range(0, _options.Replicas).Where(to => to != from))
+        foreach (int to in Enumerable.Range(0, options.Replicas).Where(to => to != from))
         {
             Carry(from, to, message);
         }
@@ -185,18 +172,18 @@ internal sealed class VirtualNetwork
         {
             return HealedDelayMicros;
         }
-        long delay = _options.ShortestDelayMicros + _random.Below(_options.DelaySpreadMicros);
-        return _random.PerMille(_options.StragglersPerMille) ? delay * 20 : delay;
+        long delay = options.ShortestDelayMicros + random.Below(options.DelaySpreadMicros);
+        return random.PerMille(options.StragglersPerMille) ? delay * 20 : delay;
     }
 
     private byte[] MaybeCorrupt(byte[] message)
     {
-        if (Healed || !_random.PerMille(_options.CorruptionPerMille))
+        if (Healed || !random.PerMille(options.CorruptionPerMille))
         {
             return message;
         }
         var corrupt = (byte[])message.Clone();
-        corrupt[_random.Below(corrupt.Length)] ^= (byte)(1 << _random.Below(8));
+        corrupt[random.Below(corrupt.Length)] ^= (byte)(1 << random.Below(8));
         return corrupt;
     }
 }

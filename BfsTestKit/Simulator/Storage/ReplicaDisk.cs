@@ -196,7 +196,6 @@ internal sealed class ReplicaDisk
         }
     }
 
-    /// <summary>Copies another disk.</summary>
     public void CopyFrom(ReplicaDisk other)
     {
         _process?.End();
