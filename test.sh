@@ -122,21 +122,21 @@ build() {
   done
 }
 
-# run NICENESS PROJECT...: runs those of the test projects that were chosen, one after the other.
+# run NICENESS FILTER PROJECT...: runs those of the test projects that were chosen, one after the other.
 run() {
-  local niceness=$1 project code=0
+  local niceness=$1 chosen=$2 project code=0
   local arguments=(--nologo --results-directory "$scratch/results" --logger "console;verbosity=normal")
-  [ -z "$filter" ] || arguments+=(--filter "$filter")
-  shift
+  [ -z "$chosen" ] || arguments+=(--filter "$chosen")
+  shift 2
   for project in "$@"; do
     [[ " ${projects[*]} " == *" $project "* ]] || continue
     TMPDIR=$scratch nice -n "$niceness" dotnet test "tests/$project/bin/Release/net10.0/$project.dll" \
-      "${arguments[@]}" --logger "trx;LogFileName=$project.trx" | tee "$scratch/$project.log" || code=$?
+      "${arguments[@]}" --logger "trx;LogFileName=$project-$niceness.trx" |
+      tee "$scratch/$project-$niceness.log" || code=$?
   done
   return "$code"
 }
 
-# The tests on drives spend much of their time waiting, so the others run beside them, at a lower priority.
 waiting=(BfsMountedTests BfsBenchTests)
 computing=(BfsTests BfsComparisonTests)
 all_projects=("${waiting[@]}" "${computing[@]}")
@@ -144,7 +144,7 @@ all_projects=("${waiting[@]}" "${computing[@]}")
 filter="" name=""
 while [ $# -gt 0 ]; do
   case "$1" in
-    --fast) filter="Category!=Mounted&Category!=Slow&Category!=Long${filter:+&($filter)}" ;;
+    --fast) filter="Category!=Long&Category!=Mounted&Category!=Slow${filter:+&($filter)}" ;;
     --long) export BFS_TEST_LONG=1 ;;
     --filter)
       [ $# -ge 2 ] || misused "--filter needs a value"
@@ -188,9 +188,12 @@ code=0
 # The tests start thousands of short-lived processes, which this spares from mapping all compiled code twice.
 export DOTNET_EnableWriteXorExecute=0
 SECONDS=0
-run 10 "${computing[@]}" &
-run 0 "${waiting[@]}" || code=$?
+# The long unit tests know only virtual time, so they fill the pauses of the tests on drives, at a lower priority.
+# There they stall for many seconds, which other tests do not survive.
+{ [[ $filter == Category!=Long* ]] || run 10 "Category=Long${filter:+&($filter)}" "${computing[@]}"; } &
+run 0 "$filter" "${waiting[@]}" || code=$?
 wait $! || code=$?
+run 0 "Category!=Long${filter:+&($filter)}" "${computing[@]}" || code=$?
 
 passed=$(counter passed) failed=$(counter failed)
 skipped=$(($(counter total) - $(counter executed)))

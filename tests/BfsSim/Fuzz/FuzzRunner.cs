@@ -9,6 +9,8 @@ namespace BfsSim.Fuzz;
 public sealed class FuzzRunner(long seed, int threads)
 {
     private const int ProgressMillis = 5_000;
+
+    /// <summary>Processor time, for each thread: a process that does not get to run is not stuck.</summary>
     private const int LongestInputMillis = 20_000;
     private const int EpisodesPerMeasure = 8;
 
@@ -53,7 +55,7 @@ public sealed class FuzzRunner(long seed, int threads)
             console?.MarkupLine($"[grey]{clock.Elapsed:hh\\:mm\\:ss}[/] {InputsDone:N0} inputs, "
                 + $"{InputsDone / clock.Elapsed.TotalSeconds:N0}/s, "
                 + $"heap {GC.GetTotalMemory(false) >> 20} MB, {Failures} failures");
-            if (FindStuck(stuck, clock) is { } number)
+            if (FindStuck(stuck, (long)Environment.CpuUsage.TotalTime.TotalMilliseconds / threads) is { } number)
             {
                 Add(new FuzzFailure(number, FuzzTarget.Replica, [], "an input does not come to an end", "endless"));
                 return;
@@ -61,7 +63,7 @@ public sealed class FuzzRunner(long seed, int threads)
         }
     }
 
-    private long? FindStuck((long Number, long Since)[] stuck, Stopwatch clock)
+    private long? FindStuck((long Number, long Since)[] stuck, long usedMillis)
     {
         for (int i = 0; i < threads; i++)
         {
@@ -69,9 +71,9 @@ public sealed class FuzzRunner(long seed, int threads)
             {
                 if (episode.Current != stuck[i].Number)
                 {
-                    stuck[i] = (episode.Current, clock.ElapsedMilliseconds);
+                    stuck[i] = (episode.Current, usedMillis);
                 }
-                else if (clock.ElapsedMilliseconds - stuck[i].Since > LongestInputMillis && !episode.Ending)
+                else if (usedMillis - stuck[i].Since > LongestInputMillis && !episode.Ending)
                 {
                     return episode.Current;
                 }

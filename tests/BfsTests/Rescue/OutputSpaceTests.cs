@@ -17,7 +17,7 @@ public sealed class OutputSpaceTests : IDisposable
     public void Dispose() => _drive.Dispose();
 
     [LoopDisksFact]
-    [Trait("Category", "Long")]
+    [Trait("Category", "Slow")]
     public void The_replicas_disk_keeps_its_margin_also_if_the_shell_opens_the_file()
     {
         _drive.SaveAndStop();

@@ -5,10 +5,7 @@ namespace BfsTests.Simulator;
 
 /// <summary>
 /// A short run of the fuzzer (pitfall 25): hostile bytes harm nobody. docs/internals/testing.md says how to run more.
-/// The fuzzer has time limits, so it runs after the other tests, when those on drives no longer take the processors.
 /// </summary>
-[CollectionDefinition(nameof(FuzzTests), DisableParallelization = true)]
-[Collection(nameof(FuzzTests))]
 public sealed class FuzzTests(ITestOutputHelper output)
 {
     [Fact]
@@ -41,8 +38,7 @@ public sealed class FuzzTests(ITestOutputHelper output)
     private void Run(long seed, long inputs)
     {
         string[] command = ["-n", "19", "dotnet", Path.Combine(AppContext.BaseDirectory, "BfsSim.dll"), "fuzz",
-            "--minutes", "10",
-            "--seed", $"{seed}", "--inputs", $"{inputs}", "--threads", $"{Math.Min(2, Environment.ProcessorCount)}"];
+            "--minutes", "60", "--seed", $"{seed}", "--inputs", $"{inputs}", "--threads", "2"];
         using Process fuzzer = Process.Start(new ProcessStartInfo("nice", command) { RedirectStandardOutput = true })!;
         string text = fuzzer.StandardOutput.ReadToEnd();
         fuzzer.WaitForExit();
