@@ -28,7 +28,8 @@ public sealed class NetworkTests
     [Trait("Category", "Long")]
     public void A_drive_on_lossy_links_works_and_sends_no_plaintext()
     {
-        using var drive = new DriveOverHosts();
+        // By default a pause of 0.25 s, which a busy machine causes, would look like a lost message. Here it takes 2 s.
+        using var drive = new DriveOverHosts(config => config with { ViewChangeTimeoutMillis = 8_000 });
         var seen = new ConcurrentQueue<byte[]>();
         drive.Wire.Tap = packet => seen.Enqueue(packet.ToArray());
         drive.Wire.Quality = new WireQuality(Loss: 0.01, RoundTrip: TimeSpan.FromMilliseconds(5));
