@@ -33,6 +33,17 @@ public static class PrintableName
         return text.ToString();
     }
 
+    /// <summary>A path from the drive's root, as "bfs snapshot diff" prints it.</summary>
+    internal static string OfPath(ReadOnlySpan<byte> path)
+    {
+        var text = new StringBuilder();
+        foreach (Range name in path.Split((byte)'/'))
+        {
+            text.Append('/').Append(Of(path[name]));
+        }
+        return text.ToString();
+    }
+
     private static bool IsPrintable(UnicodeCategory category) => category is not (UnicodeCategory.Control
         or UnicodeCategory.Format or UnicodeCategory.LineSeparator or UnicodeCategory.ParagraphSeparator
         or UnicodeCategory.Surrogate or UnicodeCategory.PrivateUse or UnicodeCategory.OtherNotAssigned);

@@ -34,16 +34,6 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
     /// <summary>The entries so far, by kind; further names of a file are not counted.</summary>
     public (long Files, long Directories, long Bytes) Totals { get; private set; }
 
-    public static string Printable(byte[] path)
-    {
-        var text = new StringBuilder();
-        foreach (Range part in path.AsSpan().Split((byte)'/'))
-        {
-            text.Append('/').Append(PrintableName.Of(path.AsSpan(part)));
-        }
-        return text.ToString();
-    }
-
     /// <summary>Can be enumerated once. Of what is lost, subtrees come first, then cycles, then files.</summary>
     public IEnumerable<DriveEntry> Entries() => Tree([], Root).Concat(TooDeep())
         .Concat(Lost(inode => inode.IsDirectory && !IsLostDirectory(inode.Parent)))
@@ -128,7 +118,8 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
                 continue;
             }
             foreach (DriveEntry entry in Adopt(deep.Inode,
-                path => _notes.Add($"{Printable(deep.Path)} is too long a path, and is now {Printable(path)}")))
+                path => _notes.Add(
+                    $"{PrintableName.OfPath(deep.Path)} is too long a path, and is now {PrintableName.OfPath(path)}")))
             {
                 yield return entry;
             }
@@ -181,7 +172,7 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
     {
         if (problem is not null)
         {
-            _damaged.Add(new DamagedFile(Printable(path), problem));
+            _damaged.Add(new DamagedFile(PrintableName.OfPath(path), problem));
         }
     }
 }

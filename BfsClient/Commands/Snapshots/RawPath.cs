@@ -53,21 +53,10 @@ internal static class RawPath
         return [.. bytes];
     }
 
-    /// <summary>From the drive's root, as "bfs snapshot diff" prints it.</summary>
-    public static string Printable(ReadOnlySpan<byte> path)
-    {
-        var text = new StringBuilder();
-        foreach (Range name in path.Split((byte)'/'))
-        {
-            text.Append('/').Append(PrintableName.Of(path[name]));
-        }
-        return text.ToString();
-    }
-
-    /// <summary>The same as one word for bash, whose $'...' reads those escapes.</summary>
+    /// <summary>The printable path as one word for bash, whose $'...' reads its escapes.</summary>
     public static string Quoted(ReadOnlySpan<byte> path)
     {
-        string text = Printable(path);
+        string text = PrintableName.OfPath(path);
         if (text.Contains('\\', StringComparison.Ordinal))
         {
             return $"$'{text.Replace("'", @"\'", StringComparison.Ordinal)}'";

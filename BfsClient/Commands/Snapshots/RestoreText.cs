@@ -5,7 +5,7 @@ namespace BfsClient.Commands.Snapshots;
 /// <summary>A restore's plan and its outcome, as people read them.</summary>
 internal static class RestoreText
 {
-    public static string Subject(byte[] path) => path.Length == 0 ? "the whole drive" : RawPath.Printable(path);
+    public static string Subject(byte[] path) => path.Length == 0 ? "the whole drive" : PrintableName.OfPath(path);
 
     public static string Changes(RestorePlan plan) =>
         $"{plan.Moved} moved back, {plan.Created} brought back, {plan.Changed} changed, {plan.Removed} removed";
@@ -27,7 +27,7 @@ internal static class RestoreText
     {
         foreach (RestoreNote note in report?.Notes ?? [])
         {
-            yield return $"{RawPath.Printable(note.Path)} " + note.Kind switch
+            yield return $"{PrintableName.OfPath(note.Path)} " + note.Kind switch
             {
                 RestoreNoteKind.SeparateCopy => "comes back as a copy, not as a hard link: the file's other names lie "
                     + "outside the restored path or its directory quota",

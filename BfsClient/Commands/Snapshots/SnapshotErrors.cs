@@ -22,11 +22,11 @@ internal static class SnapshotErrors
 
     public static CommandException OfRestoreRequest(Errno error, string name, byte[] path) => error switch
     {
-        Errno.ENOENT or Errno.ENOTDIR => Failure(error, $"{RawPath.Printable(path)} is not in the snapshot \"{name}\"; "
+        Errno.ENOENT or Errno.ENOTDIR => Failure(error, $"{PrintableName.OfPath(path)} is not in the snapshot \"{name}\"; "
             + $"see what is, in .snapshots/{name}. A path from the drive's root begins with a slash, and has no "
             + "symbolic link"),
         Errno.EINVAL or Errno.ENAMETOOLONG =>
-            Failure(error, $"{RawPath.Printable(path)} is no path on the drive; check its spelling"),
+            Failure(error, $"{PrintableName.OfPath(path)} is no path on the drive; check its spelling"),
         Errno.EBUSY => Failure(error, "another restore is running; wait for it (bfs snapshot list), or end it with "
             + "\"bfs snapshot restore --cancel\""),
         Errno.ENOSPC =>
@@ -80,7 +80,7 @@ internal static class SnapshotErrors
             + $"PATH are copied; to move them back, restore a directory that has both places. {MakeSpaceFor(source)}",
         Errno.ENOSPC => $"the restore {RestoreText.Needs(plan)}. {MakeSpaceFor(source)}",
         Errno.ESTALE => "a snapshot that the restore compares was deleted; see \"bfs snapshot list\"",
-        Errno.ENOENT => $"{RawPath.Printable(path)} is neither in the snapshot \"{source}\" nor on the drive",
+        Errno.ENOENT => $"{PrintableName.OfPath(path)} is neither in the snapshot \"{source}\" nor on the drive",
         Errno.ENOTDIR => "a name above PATH is no directory now. Restore that name",
         Errno.EPERM => "the directory above PATH is immutable or append-only. Clear that flag with chattr, or restore "
             + "that directory",
