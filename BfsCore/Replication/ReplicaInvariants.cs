@@ -61,7 +61,8 @@ internal sealed class ReplicaInvariants(ReplicaComponents parts, PagedState page
 
     private string? OfLog()
     {
-        for (SeqNum seq = _machine.LastCommitted.Next; seq <= _core.Marks.High; seq = seq.Next)
+        SeqNum last = SeqNum.Min(_core.Marks.High, _core.Log.Highest);
+        for (SeqNum seq = _machine.LastCommitted.Next; seq <= last; seq = seq.Next)
         {
             if (_core.EntryInView(seq) is { Prepared: true, PrePrepared: false })
             {

@@ -12,6 +12,9 @@ public sealed class MessageLog(ClusterConfig config, RequestPool pool)
     private readonly LogEntry[] _entries =
         [.. Enumerable.Range(0, 2 * config.LogSize).Select(_ => new LogEntry(config.Format))];
 
+    /// <summary>No entry has a higher number.</summary>
+    internal SeqNum Highest { get; private set; }
+
     /// <summary>The entry of a number, or null when the log holds nothing for it.</summary>
     public LogEntry? Find(SeqNum seq)
     {
@@ -47,6 +50,7 @@ public sealed class MessageLog(ClusterConfig config, RequestPool pool)
         if (entry.Seq != seq || entry.View != view)
         {
             entry.Reset(seq, view, pool);
+            Highest = SeqNum.Max(Highest, seq);
         }
         return entry;
     }

@@ -171,7 +171,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     public int CountIncomplete()
     {
         int count = 0;
-        for (SeqNum seq = machine.LastCommitted.Next; seq <= core.Marks.High; seq = seq.Next)
+        SeqNum last = SeqNum.Min(core.Marks.High, core.Log.Highest);
+        for (SeqNum seq = machine.LastCommitted.Next; seq <= last; seq = seq.Next)
         {
             count += FindIncomplete(seq) is null ? 0 : 1;
         }
