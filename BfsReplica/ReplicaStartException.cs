@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsReplica;
 
 /// <summary>Only for programs that name it: the library's exception of this name has taken its place.</summary>

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsClient.FileSystem;
 
 /// <summary>The released form of <see cref="Vfs.MountStackOptions"/>.</summary>

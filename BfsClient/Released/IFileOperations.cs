@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.FileSystem;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsCore.FileProtocol;
 
 /// <summary>Bits of a mode, as in stat(2), and what they allow.</summary>

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Numerics;
 
 namespace BfsCore.FileProtocol;

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsCore.FileProtocol;
 
 /// <summary>A quota and its usage, as GetQuotas returns it.</summary>

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.Crypto;
 using static BfsCore.Messages.MessageHeader;
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.State;
 using static BfsCore.Messages.MessageHeader;
 

@@ -1,5 +1,3 @@
-using System.Runtime.CompilerServices;
-
 namespace BfsTests.Mounted;
 
 /// <summary>For all processes that these tests start.</summary>

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Runtime.Versioning;
 using System.Text.Json;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;

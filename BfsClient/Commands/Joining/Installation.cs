@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Processes;
 using BfsClient.Commands.Status;

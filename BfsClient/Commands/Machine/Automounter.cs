@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using BfsClient.Mount.Fuse;
 
 namespace BfsClient.Commands.Machine;

@@ -1,5 +1,3 @@
-using System.Runtime.Versioning;
-
 namespace BfsClient.Commands.Machine;
 
 /// <summary>The helper scripts that mount(8) and umount(8) run for BFS; they call this program.</summary>

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Diagnostics;
-using System.Runtime.Versioning;
 using BfsClient.Commands.Cluster;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Relays;

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime.Versioning;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.IO.Pipes;
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 using BfsCore;
 using BfsCore.Hosting;
 

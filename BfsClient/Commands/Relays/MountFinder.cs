@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 

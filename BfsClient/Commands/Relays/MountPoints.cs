@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 

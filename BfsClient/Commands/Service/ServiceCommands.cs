@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Runtime.Versioning;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Options;

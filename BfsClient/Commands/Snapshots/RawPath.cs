@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Unicode;
 using BfsClient.Mount.Fuse;

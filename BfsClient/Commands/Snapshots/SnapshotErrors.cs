@@ -22,7 +22,8 @@ internal static class SnapshotErrors
 
     public static CommandException OfRestoreRequest(Errno error, string name, byte[] path) => error switch
     {
-        Errno.ENOENT or Errno.ENOTDIR => Failure(error, $"{PrintableName.OfPath(path)} is not in the snapshot \"{name}\"; "
+        Errno.ENOENT or Errno.ENOTDIR => Failure(error,
+            $"{PrintableName.OfPath(path)} is not in the snapshot \"{name}\"; "
             + $"see what is, in .snapshots/{name}. A path from the drive's root begins with a slash, and has no "
             + "symbolic link"),
         Errno.EINVAL or Errno.ENAMETOOLONG =>

@@ -1,5 +1,3 @@
-using System.Runtime.CompilerServices;
-
 namespace BfsClient.Mount.Async;
 
 /// <summary>The loop with which a component drains a queue of the one below it.</summary>

@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using System.Security.Principal;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Runtime.Versioning;
 using System.Security.AccessControl;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;

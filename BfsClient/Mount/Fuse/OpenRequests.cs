@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using BfsClient.Fuse;
 using BfsClient.Mount.Rpc;

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Numerics;
-using System.Runtime.Versioning;
 
 namespace BfsClient.Mount.Fuse;
 

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using BfsCore.Hosting;
 
 namespace BfsClient.Mount.Fuse;

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;

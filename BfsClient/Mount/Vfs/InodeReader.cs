@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Runtime.CompilerServices;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;

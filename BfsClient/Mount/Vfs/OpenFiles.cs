@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;

@@ -1,8 +1,6 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Diagnostics;
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 
 namespace BfsCore.Hosting.KeyHolding;
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.Messages;
 using static BfsCore.Messages.MessageHeader;
 

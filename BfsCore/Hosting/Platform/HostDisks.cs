@@ -1,5 +1,3 @@
-using System.Runtime.Versioning;
-
 namespace BfsCore.Hosting;
 
 /// <summary>Tells which paths of this machine draw on the same free space.</summary>

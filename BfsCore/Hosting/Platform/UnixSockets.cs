@@ -1,8 +1,6 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Globalization;
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;

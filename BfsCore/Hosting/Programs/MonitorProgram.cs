@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Replicas;
 using Microsoft.Extensions.Logging;
 

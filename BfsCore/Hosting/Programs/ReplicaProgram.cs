@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.KeyHolding;
 using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Net;

@@ -1,6 +1,4 @@
-using System.ComponentModel;
 using System.Reflection;
-using System.Runtime.Versioning;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting.Recovery;

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.KeyHolding;
 using Microsoft.Extensions.Logging;
 

@@ -1,6 +1,4 @@
-using System.ComponentModel;
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 using System.Text;
 
 namespace BfsCore.Hosting.Recovery;

@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Recovery;
 using Microsoft.Extensions.Logging;
 

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>A command on a recovery monitor's socket: one line of JSON.</summary>

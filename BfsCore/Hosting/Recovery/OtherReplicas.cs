@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.Replication;
 
 namespace BfsCore.Hosting.Recovery;

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Security.Cryptography;
 using System.Text;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Globalization;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using Microsoft.Extensions.Logging;

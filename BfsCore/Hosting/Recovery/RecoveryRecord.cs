@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>A phase of a recovery as in Table 8.11.</summary>

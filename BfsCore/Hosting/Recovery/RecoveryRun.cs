@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;

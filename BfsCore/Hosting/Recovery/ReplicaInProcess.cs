@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Recovery;
 using Microsoft.Extensions.Logging;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Replicas;
 using Microsoft.Win32.SafeHandles;
 

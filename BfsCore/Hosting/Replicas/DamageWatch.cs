@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Runtime.Versioning;
 using BfsCore.State;
 using Microsoft.Extensions.Logging;
 

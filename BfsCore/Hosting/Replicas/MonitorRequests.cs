@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime.Versioning;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;

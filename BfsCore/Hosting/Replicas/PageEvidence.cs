@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Runtime.Versioning;
 using BfsCore.State;
 using Microsoft.Extensions.Logging;
 

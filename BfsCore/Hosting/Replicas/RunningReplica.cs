@@ -1,5 +1,3 @@
-using System.Runtime.CompilerServices;
-using System.Runtime.Versioning;
 using BfsCore.Crypto;
 using BfsCore.Hosting.KeyHolding;
 using BfsCore.Hosting.Logging;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Security.Cryptography;
 using BfsCore.Hosting.Storage;
 using Microsoft.Win32.SafeHandles;

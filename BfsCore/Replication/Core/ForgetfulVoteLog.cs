@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsCore.Replication;
 
 /// <summary>A log that discards its records, for benchmarks and for tests without restarts.</summary>

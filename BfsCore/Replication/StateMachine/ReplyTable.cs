@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Runtime.InteropServices;
 using BfsCore.Messages;
 using BfsCore.State;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace BfsCore.Replication;
 
 /// <summary>Derives a new view from its set S of view-changes; always a pure function of S.</summary>

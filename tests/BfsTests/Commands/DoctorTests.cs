@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 using System.Text.Json;
 using BfsClient.Commands.Doctor;
 using BfsClient.Commands.Machine;

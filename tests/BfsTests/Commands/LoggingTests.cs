@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using BfsClient.Commands.Machine;
 using BfsCore.Hosting.Logging;
 using Microsoft.Extensions.Logging;

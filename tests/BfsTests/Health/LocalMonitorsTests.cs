@@ -1,5 +1,4 @@
 using System.Net.Sockets;
-using System.Runtime.Versioning;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;

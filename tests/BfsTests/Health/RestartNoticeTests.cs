@@ -1,4 +1,3 @@
-using System.Runtime.Versioning;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using BfsCore;
 using BfsCore.State;
 using BfsReplica.Snfsd;

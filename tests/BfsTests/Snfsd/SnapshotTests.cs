@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
