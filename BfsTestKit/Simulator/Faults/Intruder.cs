@@ -145,8 +145,9 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
         {
             return;
         }
-        network.CarryToReplicas(node.Address, DrawForgery(node, stolen));
-        tally.Add("forged messages");
+        byte[] forgery = DrawForgery(node, stolen);
+        network.CarryToReplicas(node.Address, forgery);
+        tally.Add($"forged {FaultyReplica.TagOf(forgery)}");
         events.After(1 + random.Below(LongestBetweenForgeriesMicros), () => Forge(node, stolen));
     }
 
@@ -167,13 +168,9 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
                 Vote.HeaderBytes),
             3 => (Checkpoint.Write(buffer, config.Format, NextCheckpoint(seq), random.NextDigest(), self),
                 Checkpoint.HeaderBytes),
-            _ => (ViewChange.SizeFor(0, 0, 0, config.Format), ViewChange.HeaderBytes),
+            _ => (ViewChange.Write(buffer, config.Format, view.Next, node.Replica.StableCheckpoint, self, [], [], []),
+                ViewChange.HeaderBytes),
         };
-        if (header == ViewChange.HeaderBytes && size == ViewChange.SizeFor(0, 0, 0, config.Format))
-        {
-            ViewChange.Write(buffer.AsSpan(0, size), config.Format, view.Next, node.Replica.StableCheckpoint, self, [],
-                [], []);
-        }
         stolen.Authenticate(buffer.AsSpan(0, header),
             buffer.AsSpan(size - config.Format.AuthenticatorBytes, config.Format.AuthenticatorBytes));
         return buffer[..size];

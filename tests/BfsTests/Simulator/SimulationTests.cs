@@ -35,6 +35,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.True(results.Sum(r => r.StableCheckpoint.Value) > 10_000);
         Assert.All(["wrong_answer", "conflicting_vote", "wrong_checkpoint"],
             kind => Assert.Contains(results, r => r.Tally[$"faulty replica confirmed: {kind}"] > 0));
+        Assert.All(["Prepare", "Commit", "Committed", "Checkpoint", "ViewChange"],
+            tag => Assert.Contains(results, r => r.Tally[$"forged {tag}"] > 0));
     }
 
     [Fact]
