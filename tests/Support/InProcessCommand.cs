@@ -13,11 +13,11 @@ internal static class InProcessCommand
 
     private const string ClusterOption = "--cluster";
 
-    /// <summary>The others start bfs itself, or depend on the process's signals or standard input.</summary>
+    /// <summary>The others change the machine, or depend on the process's signals or standard input.</summary>
     private static readonly string[] s_commands =
     [
-        "administrator", "client", "cluster", "doctor", "fault", "invitation", "quota", "recover", "recoveries",
-        "replica", "resume", "sessions", "sign", "snapshot", "status", "unmount",
+        "administrator", "client", "cluster", "doctor", "fault", "invitation", "mount", "quota", "recover",
+        "recoveries", "replica", "resume", "sessions", "sign", "snapshot", "status", "unmount",
     ];
 
     private static readonly Lazy<(FlowWriter Output, FlowWriter Error)> s_console = new(PrepareProcess);
@@ -53,6 +53,8 @@ internal static class InProcessCommand
         // No command may fall back on the user's own cluster.
         Environment.SetEnvironmentVariable("BFS_HOME", "/nonexistent");
         Environment.SetEnvironmentVariable(ReplicaVariable, Repository.Built("BfsReplica", ""));
+        // "mount" starts the bfs in this directory. The one beside the tests has no libraries that are compiled ahead.
+        AppContext.SetData("APP_CONTEXT_BASE_DIRECTORY", Repository.Built("BfsClient", ""));
         FlowWriter output = new(Console.Out), error = new(Console.Error);
         Console.SetOut(output);
         Console.SetError(error);
