@@ -34,7 +34,7 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>The cluster's directory, as BFS_HOME says to the commands; it does not exist yet.</summary>
     public string Home => Path.Combine(_root, "home");
 
-    /// <summary>Whether replicas that are started now obey "bfs fault".</summary>
+    /// <summary>Whether the replicas that "bfs cluster start" starts obey "bfs fault".</summary>
     public bool TakesFaults { get; init; }
 
     /// <summary>Whether commands run <see cref="InProcessCommand">in this process</see> where they can.</summary>
@@ -104,7 +104,7 @@ internal sealed class ClusterFixture : IDisposable
 
     public CommandResult Bfs(params string[] arguments)
     {
-        bool needsEnvironment = Variables.Count > 0 || (TakesFaults && arguments.Contains("start"));
+        bool needsEnvironment = Variables.Count > 0 || (TakesFaults && arguments is ["cluster", "start", ..]);
         return RunsCommandsInProcess && !needsEnvironment && InProcessCommand.CanRun(arguments)
             ? InProcessCommand.Run(Home, arguments, CommandMillis)
             : Run("dotnet", [Program, .. arguments]);
