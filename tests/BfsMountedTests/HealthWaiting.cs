@@ -12,7 +12,7 @@ internal static class HealthWaiting
 
     public static ClusterStatus AwaitStatus(this ClusterFixture cluster, Func<ClusterStatus, bool> condition)
     {
-        for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(200))
+        for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(500))
         {
             ClusterStatus status = StatusSample.Take(cluster.Files, cluster.Config, null, TimeSpan.Zero);
             if (condition(status))

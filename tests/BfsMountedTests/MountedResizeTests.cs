@@ -15,7 +15,7 @@ public sealed class MountedResizeTests : ClusterTest
             Bfs("cluster", "resize", "2", "GB", "--dry-run"));
         Assert.InRange(SizeOf(drive), 1, 8 << 20);
         Process writer = Cluster.Launch("bash", "-ec",
-            $"cd '{drive}'; until [ -e '{stop}' ]; do echo $((++i)) >> log; sync log; sleep .02; done");
+            $"cd '{drive}'; until [ -e '{stop}' ]; do echo $((++i)) >> log; sync log; sleep .1; done");
         ClusterFixture.WaitFor(() => File.Exists(Path.Combine(drive, "log")));
 
         Assert.Contains("2 GiB from now on", Bfs("cluster", "resize", "2G"));

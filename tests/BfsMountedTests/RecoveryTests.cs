@@ -39,7 +39,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         i=0
         while [ ! -e '{{End}}' ]; do
           i=$((i + 1)); seq $i $((i + 3000)) > work/$((i % 50)); cmp work/$((i % 50)) <(seq $i $((i + 3000)))
-          sleep 0.02
+          sleep 0.1
         done
         echo $i
         """);

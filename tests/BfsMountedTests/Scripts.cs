@@ -9,7 +9,7 @@ internal static class Scripts
     /// </summary>
     public static string WriteUntilEnough(string drive) => $"""
         set -e; cd '{drive}'; i=0
-        while [ ! -e enough ]; do i=$((i + 1)); echo $i > file$((i % 50)); sleep 0.05; done
+        while [ ! -e enough ]; do i=$((i + 1)); echo $i > file$((i % 50)); sleep 0.15; done
         echo $i
         """;
 
