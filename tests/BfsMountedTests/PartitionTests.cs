@@ -70,8 +70,7 @@ public sealed class PartitionTests() : ClusterTest(takesFaults: true)
     {
         string drive = Cluster.Start("--size", "128M").Mount();
         Cut(0, TestedCluster.All[1..], "--outgoing");
-        using Process work = Work(drive, rounds: 1);
-        AssertDone(work);
+        Cluster.Work(drive, "for i in $(seq 20); do seq ${i}00 > $i; sync $i; cmp $i <(seq ${i}00); done");
         Assert.NotEqual(0, Cluster.Status().GetProperty("primary").GetInt32());
         Bfs("fault", "heal", "0");
         AssertConverged(drive);
