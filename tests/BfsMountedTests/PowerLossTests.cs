@@ -38,7 +38,9 @@ public sealed class PowerLossTests : ClusterTest
                   [ {{i}} = 2 ] || { sync $f && md5sum $f >> '{{synced}}'; }
                 done
                 """))];
-            Thread.Sleep(1500 + (500 * (round % 5)));
+            ClusterFixture.WaitFor(() => File.Exists(synced)
+                && File.ReadAllText(synced).Contains($"f-{round}-", StringComparison.Ordinal));
+            Thread.Sleep(500 + (500 * (round % 5)));
             // Their locks are on the disks.
             _processes = Cluster.Processes();
             disks.LosePower();
