@@ -141,9 +141,12 @@ public sealed class BadInputTests : ClusterTest
     }
 
     [Fact]
-    public void A_damaged_state_that_nobody_can_repair_is_refused()
+    public void An_unreplicated_server_has_nobody_to_recover_with_or_to_repair_its_state()
     {
-        Cluster.Start("--no-rep", "--size", "64M").Bfs("cluster", "stop").Succeeded();
+        Cluster.Start("--no-rep", "--size", "64M");
+        Assert.Contains("no others to recover with", Failed("recover", "0").Error);
+        Assert.NotNull(Cluster.PidOf(0));
+        Bfs("cluster", "stop");
         string meta = Path.Combine(Cluster.Files.Replica(new ReplicaId(0)), "state.meta");
         byte[] bytes = File.ReadAllBytes(meta);
         bytes[20] ^= 1;

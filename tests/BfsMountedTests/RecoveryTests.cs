@@ -208,14 +208,6 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         Assert.Equal(("recovered", false), (record.Outcome, record.StateSaved));
     }
 
-    [Fact]
-    public void An_unreplicated_server_has_nobody_to_recover_with()
-    {
-        Cluster.Start("--no-rep", "--size", "64M");
-        Failed(1, "no others to recover with", "recover", "0");
-        Assert.NotNull(Cluster.PidOf(0));
-    }
-
     /// <summary>A monitor that dies in the midst of it: the next start goes on.</summary>
     [Fact]
     public void A_recovery_that_was_cut_short_is_taken_up()
