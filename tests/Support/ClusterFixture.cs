@@ -123,8 +123,18 @@ internal sealed class ClusterFixture : IDisposable
         Run("bash", ["-c", $"set -euo pipefail; exec 2>&1; cd '{directory}'\n{script}"]).Succeeded().Output;
 
     /// <summary>The answer of "bfs status --json", without rates or a probe: tests ask again and again.</summary>
-    public JsonElement Status() => JsonDocument.Parse(
-        StatusJson.Write(StatusSample.TakeWithoutProbe(Files, Config, null, TimeSpan.Zero))).RootElement;
+    public JsonElement Status()
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            ClusterStatus status = StatusSample.TakeWithoutProbe(Files, Config, null, TimeSpan.Zero);
+            // On a busy machine a replica that runs may answer too late.
+            if (attempt == 5 || !status.Answers.Where((answer, id) => answer is null && PidOf(id) is not null).Any())
+            {
+                return JsonDocument.Parse(StatusJson.Write(status)).RootElement;
+            }
+        }
+    }
 
     public JsonElement[] Replicas() => [.. Status().GetProperty("replicas").EnumerateArray()];
 
