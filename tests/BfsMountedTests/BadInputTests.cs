@@ -187,16 +187,14 @@ public sealed class BadInputTests : ClusterTest
     public void Status_ends_with_1_without_a_quorum()
     {
         Borrow();
-        Assert.Equal(0, Cluster.Bfs("status").ExitCode);
+        AwaitStatusText(0, "");
         Bfs("status", "--wait", "60");
         Assert.All(TestedCluster.Spare, id => Cluster.Bfs("replica", "stop", $"{id}").Succeeded());
-        Assert.Equal(0, Cluster.Bfs("status").ExitCode);
+        AwaitStatusText(0, "");
         Refused("not all replicas have caught up in 1 s", Failed("status", "--wait", "1"));
         Cluster.Stop(TestedCluster.TooMany[0]);
-        CommandResult status = Cluster.Bfs("status");
-        Assert.Equal(1, status.ExitCode);
-        Assert.Contains($"{TestedCluster.Quorum - 1} of {TestedCluster.N} replicas can be reached, but "
-            + $"{TestedCluster.Quorum} are needed", status.Output);
+        AwaitStatusText(1, $"{TestedCluster.Quorum - 1} of {TestedCluster.N} replicas can be reached, but "
+            + $"{TestedCluster.Quorum} are needed");
     }
 
     private CommandResult Failed(params string[] arguments)

@@ -68,6 +68,19 @@ public abstract class ClusterTest : IDisposable
     /// <summary>The output of a command that must succeed.</summary>
     private protected string Bfs(params string[] arguments) => Cluster.Bfs(arguments).Succeeded().Output;
 
+    /// <summary>The output of "bfs status" once it says so: on a busy machine replicas may answer too late.</summary>
+    private protected string AwaitStatusText(int exitCode, string text, params string[] options)
+    {
+        CommandResult? status = null;
+        ClusterFixture.WaitFor(() =>
+        {
+            status = Cluster.Bfs(["status", .. options]);
+            return status.ExitCode == exitCode
+                && string.Join(' ', status.Output.Split()).Contains(text, StringComparison.Ordinal);
+        });
+        return status!.Output;
+    }
+
     /// <summary>The process that serves the first mount, or a later one.</summary>
     private protected int Relay(int mount = 0) =>
         ProcessLock.HolderOf(Cluster.Files.ClientLock(new ClientId(Limits.FirstClientId + mount)))!.Value;

@@ -16,9 +16,9 @@ public sealed class CrashOnlyTests : ClusterTest
         KillReplica(0);
         Cluster.Work(drive, "echo late > late; sync late");
         Bfs("snapshot", "create", "kept");
-        string status = string.Join(' ', Bfs("status").Split());
-        Assert.Contains("2 of 3 replicas can be reached: the drive works and tolerates no further failure", status);
-        Assert.Contains("one lying replica can corrupt the drive", status);
+        string status =
+            AwaitStatusText(0, "2 of 3 replicas can be reached: the drive works and tolerates no further failure");
+        Assert.Contains("one lying replica can corrupt the drive", string.Join(' ', status.Split()));
 
         Bfs("replica", "replace", "0", "--host", "localhost");
         Cluster.StartReplicas(0);

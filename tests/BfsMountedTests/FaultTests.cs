@@ -71,6 +71,7 @@ public sealed class FaultTests : ClusterTest
     {
         Cluster.Work(drive, "echo few operations > file");
         Bfs("unmount", drive);
+        Cluster.AwaitCaughtUp();
         // Fewer than K batches: only the log has them (§2.3.4).
         Assert.All(Cluster.Replicas(), r => Assert.Equal(0, r.GetProperty("stableCheckpoint").GetInt64()));
         long executed = Cluster.Replicas()[0].GetProperty("lastExecuted").GetInt64();

@@ -46,10 +46,8 @@ public sealed class HealthTests() : ClusterTest(takesFaults: true)
         await CutAsync(ulong.MaxValue);
         Await("execution", Critical,
             $"replica 0 does not hear replicas {string.Join(", ", TestedCluster.All[1..])}");
-        CommandResult check = Cluster.Bfs("status", "--check");
-        Assert.Equal(2, check.ExitCode);
         Assert.Matches(@"\A(\d) of \1 replicas can be reached, but .*; nothing has executed .* \[execution\].*\n\z",
-            check.Output);
+            AwaitStatusText(2, $"{TestedCluster.N} of {TestedCluster.N} replicas", "--check"));
         Assert.Contains(JsonDocument.Parse(Cluster.Bfs("doctor", "--json").Output).RootElement.GetProperty("checks")
             .EnumerateArray(), finding => finding.GetProperty("check").GetString() == "execution"
                 && finding.GetProperty("condition").GetString() == "broken");

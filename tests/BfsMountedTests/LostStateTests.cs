@@ -45,9 +45,7 @@ public sealed class LostStateTests : ClusterTest
         }
         string blank = $"replicas {string.Join(", ", Enumerable.Range(0, lost))} are blank";
         Assert.Contains(blank, Cluster.Bfs("cluster", "start").Succeeded().Error);
-        CommandResult status = Cluster.Bfs("status", "--check");
-        Assert.Equal(2, status.ExitCode);
-        Assert.Contains(blank, status.Output);
+        AwaitStatusText(2, blank, "--check");
 
         Bfs("cluster", "stop");
         Bfs("cluster", "start", "--vote");

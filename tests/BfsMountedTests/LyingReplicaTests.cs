@@ -29,9 +29,8 @@ public sealed class LyingReplicaTests() : ClusterTest(takesFaults: true)
         }
         Assert.Equal([2], Ask().Faulty);
 
-        CommandResult check = Cluster.Bfs("status", "--check");
-        Assert.Equal(1, check.ExitCode);
-        Assert.Matches(@"replica 2 gave \d+ wrong answers? since .*\(confirmed", check.Output);
+        Assert.Matches(@"replica 2 gave \d+ wrong answers? since .*\(confirmed",
+            AwaitStatusText(1, "(confirmed", "--check"));
         JsonElement json = Cluster.Status().GetProperty("misbehavior")[0];
         Assert.Equal(drive, json.GetProperty("witnesses")[0].GetProperty("mountPoint").GetString());
 

@@ -46,6 +46,7 @@ public sealed class PartitionTests() : ClusterTest(takesFaults: true)
             Thread.Sleep(1000);
             return Executed() == before;
         });
+        long view = Cluster.Status().GetProperty("view").GetInt64();
         // An odd number of replicas has no halves, and is cut into three parts.
         int part = TestedCluster.Quorum - 1;
         // At once: with one of them alone the others would change the view.
@@ -56,8 +57,8 @@ public sealed class PartitionTests() : ClusterTest(takesFaults: true)
         // No part can change the view, and so nobody leaves it.
         ClusterFixture.WaitFor(() => Cluster.Replicas().Skip(2)
             .All(r => r.GetProperty("is").GetString()!.Contains("does not hear 0, 1", StringComparison.Ordinal)));
-        Assert.All(Cluster.Replicas(), r =>
-            Assert.Equal((0, false), (r.GetProperty("view").GetInt64(), r.GetProperty("viewChanging").GetBoolean())));
+        Assert.All(Cluster.Replicas(), r => Assert.Equal((view, false),
+            (r.GetProperty("view").GetInt64(), r.GetProperty("viewChanging").GetBoolean())));
         Assert.False(work.HasExited);
         Bfs("fault", "heal");
         AssertDone(work);

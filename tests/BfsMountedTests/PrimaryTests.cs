@@ -12,26 +12,27 @@ public sealed class PrimaryTests : ClusterTest
         // Otherwise the mount has a delegation to return, for which the primary is replaced before anybody looks.
         string drive = Cluster.Start("--size", "64M").Mount("drive", "-o", "sync");
         Cluster.Work(drive, "seq 50 | while read i; do echo $i > file$i; done");
-        Assert.Equal(JsonValueKind.Null, Cluster.Replicas()[1]
-            .GetProperty("lastViewChange").ValueKind);
-        Bfs("replica", "stop", "0");
-        string status = string.Join(' ', Bfs("status").Split());
-        Assert.Contains("not the primary, replica 0: the others replace it by themselves", status);
+        // A stall may have changed the view already.
+        long view = Cluster.Status().GetProperty("view").GetInt64();
+        int primary = (int)(view % TestedCluster.N), next = (primary + 1) % TestedCluster.N;
+        Assert.Equal(view == 0, Cluster.Replicas()[next].GetProperty("lastViewChange").ValueKind == JsonValueKind.Null);
+        Bfs("replica", "stop", $"{primary}");
+        AwaitStatusText(0, $"not the primary, replica {primary}: the others replace it by themselves");
         Assert.Equal("50\n", Cluster.Work(drive, "echo late > late && cat file* | wc -l"));
 
         JsonElement report = Cluster.Status();
         Assert.Equal(report.GetProperty("view").GetInt64() % TestedCluster.N,
             report.GetProperty("primary").GetInt64());
-        Assert.NotEqual(0, report.GetProperty("primary").GetInt64());
+        Assert.NotEqual(primary, report.GetProperty("primary").GetInt32());
         Assert.True(report.GetProperty("primaryReachable").GetBoolean());
-        JsonElement change = report.GetProperty("replicas")[1].GetProperty("lastViewChange");
-        Assert.Equal((0, report.GetProperty("view").GetInt64()),
+        JsonElement change = report.GetProperty("replicas")[next].GetProperty("lastViewChange");
+        Assert.Equal((view, report.GetProperty("view").GetInt64()),
             (change.GetProperty("from").GetInt64(), change.GetProperty("to").GetInt64()));
-        Assert.Contains("left view 0 for", string.Join(' ', Bfs("status").Split()));
+        AwaitStatusText(0, $"left view {view} for");
 
-        Bfs("replica", "start", "0");
+        Cluster.StartReplicas(primary);
         Assert.Equal("late\n", Cluster.Work(drive, "cat late"));
-        Bfs("status");
+        AwaitStatusText(0, "");
         Bfs("unmount", drive);
         KillThePrimary(Cluster.Mount());
     }

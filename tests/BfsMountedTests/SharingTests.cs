@@ -99,7 +99,7 @@ public sealed class SharingTests : ClusterTest
             flock lock sleep 100 & holder=$!
             until [ -e $there/lock ] && ! flock -n $there/lock true; do sleep 0.01; done
             kill $holder $(pgrep -P $holder)
-            flock -w 10 $there/lock echo free
+            flock -w 30 $there/lock echo free
 
             sqlite3 db 'create table lines(side text)'
             for side in . $there; do
