@@ -1,4 +1,5 @@
 using System.Text.Json;
+using BfsClient.Commands.Status;
 
 namespace BfsTests.Mounted;
 
@@ -7,10 +8,10 @@ namespace BfsTests.Mounted;
 public sealed class PrimaryTests : ClusterTest
 {
     [Fact]
-    public void A_stopped_or_killed_primary_is_replaced_and_status_says_how()
+    public void A_stopped_or_killed_primary_is_replaced_status_says_how_and_a_large_file_outlives_it()
     {
         // Otherwise the mount has a delegation to return, for which the primary is replaced before anybody looks.
-        string drive = Cluster.Start("--size", "64M").Mount("drive", "-o", "sync");
+        string drive = Cluster.Start("--size", "256M").Mount("drive", "-o", "sync");
         Cluster.Work(drive, "seq 50 | while read i; do echo $i > file$i; done");
         // A stall may have changed the view already.
         long view = Cluster.Status().GetProperty("view").GetInt64();
@@ -34,18 +35,34 @@ public sealed class PrimaryTests : ClusterTest
         Assert.Equal("late\n", Cluster.Work(drive, "cat late"));
         AwaitStatusText(0, "");
         Bfs("unmount", drive);
-        KillThePrimary(Cluster.Mount());
+        KillThePrimaryAndThenAll(Cluster.Mount());
     }
 
-    private void KillThePrimary(string drive)
+    /// <summary>Large files are written in requests of 1 MiB.</summary>
+    private void KillThePrimaryAndThenAll(string drive)
     {
         Cluster.AwaitCaughtUp();
+        string local = Cluster.PathOf("local");
+        long before = RequestsExecuted();
+        Cluster.Work(drive, $"head -c 24000001 /dev/urandom > {local}; dd if={local} of=large bs=1M conv=fsync");
+        // Ordinary writes would take 390.
+        Assert.InRange(RequestsExecuted() - before, 23, 200);
         Cluster.Work(drive, "seq 100 | while read i; do echo $i > file$i; done");
-        int primary = Cluster.Status().GetProperty("primary").GetInt32();
-        KillReplica(primary);
-        Cluster.Work(drive, "echo later > late");
+
+        KillReplica(Cluster.Status().GetProperty("primary").GetInt32());
+        Cluster.Work(drive, $"""
+            head -c 6000000 /dev/urandom | dd of={local} bs=1M seek=12345 oflag=seek_bytes conv=notrunc
+            dd if={local} of=large bs=1M count=8 conv=notrunc,fsync
+            echo later > late
+            """);
         Assert.Equal("100 later\n", Cluster.Work(drive, "echo $(cat file* | wc -l) $(cat late)"));
-        Cluster.StartReplicas(primary);
-        Assert.Equal("100 later\n", Cluster.Work(drive, "echo $(cat file* | wc -l) $(cat late)"));
+        Bfs("unmount", drive);
+        Cluster.KillAll();
+        Cluster.StartReplicas(TestedCluster.All);
+        Bfs("mount", drive);
+        Assert.Equal("100 later\n", Cluster.Work(drive, $"cmp large {local}; echo $(cat file* | wc -l) $(cat late)"));
     }
+
+    private long RequestsExecuted() => StatusSample.TakeWithoutProbe(Cluster.Files,
+        Cluster.Config, null, TimeSpan.Zero).Answers.Max(a => a?.RequestsExecuted ?? 0);
 }
