@@ -9,7 +9,7 @@ using BfsCore.Hosting.Sessions;
 namespace BfsTests.Mounted;
 
 /// <summary>"bfs top", "bfs sessions" and the log of waiting calls, on real mounts.</summary>
-[Collection("Restarting")]
+[Collection("Mounted")]
 public sealed class ActivityTests : ClusterTest
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(20);

@@ -12,8 +12,9 @@ public sealed class OperatingTests : ICollectionFixture<SharedCluster>;
 [CollectionDefinition("Recovering")]
 public sealed class RecoveringTests : ICollectionFixture<SharedCluster>;
 
+/// <summary>Lends no cluster, which would be idle for most of the time.</summary>
 [CollectionDefinition("Restarting")]
-public sealed class RestartingTests : ICollectionFixture<SharedCluster>;
+public sealed class RestartingTests;
 
 /// <summary>Builds and the examples' clients have time limits, so no other cluster runs beside them.</summary>
 [CollectionDefinition("Building", DisableParallelization = true)]

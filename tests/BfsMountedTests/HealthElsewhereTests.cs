@@ -6,7 +6,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>A status without the replicas' monitors, as on another machine, sees what one beside them sees.</summary>
 [Trait("Category", "Long")]
-[Collection("Recovering")]
+[Collection("Operating")]
 public sealed class HealthElsewhereTests() : ClusterTest(takesFaults: true)
 {
     private const int WindowSeconds = 12;

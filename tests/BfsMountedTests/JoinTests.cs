@@ -9,7 +9,7 @@ using BfsCore.Hosting.Joining;
 namespace BfsTests.Mounted;
 
 /// <summary>Founding and joining on loopback, where a directory stands for each machine.</summary>
-[Collection("Restarting")]
+[Collection("Operating")]
 public sealed class JoinTests : ClusterTest
 {
     private readonly List<Process> _founders = [];

@@ -4,7 +4,7 @@ using BfsCore;
 namespace BfsTests.Mounted;
 
 /// <summary>All disks but one are destroyed, with all keys; the last one's directory gives back the drive.</summary>
-[Collection("Restarting")]
+[Collection("Operating")]
 public sealed class LastReplicaTests : ClusterTest
 {
     private const string Describe = """

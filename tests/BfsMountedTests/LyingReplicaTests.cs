@@ -8,7 +8,7 @@ using BfsCore.Messages.Misbehavior;
 namespace BfsTests.Mounted;
 
 /// <summary>A real replica lies, and the operator is told.</summary>
-[Collection("Restarting")]
+[Collection("Recovering")]
 public sealed class LyingReplicaTests() : ClusterTest(takesFaults: true)
 {
     [Fact]

@@ -5,7 +5,7 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// mount.sh: one command to a drive, and back. One server stands for the replicas where their number does not matter.
 /// </summary>
-[Collection("Mounted")]
+[Collection("Restarting")]
 public sealed class MountScriptTests : ClusterTest
 {
     [Fact]

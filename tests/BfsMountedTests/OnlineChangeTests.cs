@@ -6,7 +6,7 @@ using BfsCore.Hosting;
 namespace BfsTests.Mounted;
 
 /// <summary>Settings and an address change under a mounted drive, through the commands and real processes.</summary>
-[Collection("Restarting")]
+[Collection("Recovering")]
 public sealed class OnlineChangeTests : ClusterTest
 {
     [Fact]

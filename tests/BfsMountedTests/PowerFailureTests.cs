@@ -7,7 +7,7 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// The system rebooted after a replica last wrote its log, so the log's tail may be missing (pitfalls 33 and 34).
 /// </summary>
-[Collection("Restarting")]
+[Collection("Mounted")]
 public sealed class PowerFailureTests : ClusterTest
 {
     private const string DoesNotVote = "may have forgotten votes: does not vote yet";

@@ -4,7 +4,7 @@ using BfsCore;
 namespace BfsTests.Mounted;
 
 /// <summary>Limits on a real drive, with programs of an ordinary user and of root.</summary>
-[Collection("Restarting")]
+[Collection("Mounted")]
 public sealed class QuotaTests : ClusterTest
 {
     /// <summary>The user with a quota: an otherwise unused ID.</summary>

@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 namespace BfsTests.Mounted;
 
 /// <summary>A short run of the soak test (docs/internals/soak.md), and what it relies on.</summary>
-[Collection("Recovering")]
+[Collection("Operating")]
 public sealed class SoakTests : ClusterTest
 {
     /// <summary>

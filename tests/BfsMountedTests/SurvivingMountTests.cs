@@ -6,7 +6,7 @@ namespace BfsTests.Mounted;
 /// <summary>
 /// The power fails at all replicas, but not where the drive is mounted (docs/guide/using.md, "Errors").
 /// </summary>
-[Collection("Recovering")]
+[Collection("Operating")]
 public sealed class SurvivingMountTests : ClusterTest
 {
     /// <summary>The replicas sync by themselves now and then, so a failure may find nothing to undo.</summary>
