@@ -4,7 +4,6 @@ using BfsReplica.Offline;
 namespace BfsTests.Mounted;
 
 /// <summary>A replica's directory whose latest file data is in the image, ahead of the checkpoint.</summary>
-[Trait("Category", "Mounted")]
 [Trait("Category", "Long")]
 [Collection("Restarting")]
 public sealed class BulkRescueTests : ClusterTest

@@ -156,8 +156,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         string before = Cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync .; sha256sum < file");
         string image = Path.Combine(Cluster.Files.Replica(new ReplicaId(2)), "state.image");
         Cluster.Work(drive, $"head -c 4096 /dev/urandom >> '{image}'");
-        string output = Bfs("recover", "2");
-        Assert.Contains("fetched again", output);
+        Assert.Contains("fetched again", Bfs("recover", "2"));
         Assert.Single(Directory.GetDirectories(Cluster.Files.Evidence(new ReplicaId(2)), "state-*"));
         Assert.Equal(before, Cluster.Work(drive, "sha256sum < file"));
         Cluster.PassCheckpoint(drive);
@@ -170,8 +169,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         var program = new InstalledProgram(Cluster.Files, new ReplicaId(1));
         File.Delete(program.ProgramEntry);
         File.WriteAllText(program.ProgramEntry, "a Trojan horse");
-        string output = Bfs("recover", "1");
-        Assert.Contains("BfsReplica.dll", output);
+        Assert.Contains("BfsReplica.dll", Bfs("recover", "1"));
         Assert.Equal("a Trojan horse",
             File.ReadAllText(Assert.Single(Assert.Single(Records(1)).ProgramFiles).SavedAs!));
     }
