@@ -108,11 +108,11 @@ may_match() {
 build() {
   local project
   if [ "${#projects[@]}" = "${#all_projects[@]}" ]; then
-    dotnet build BfsFs.sln -c Release --nologo -v quiet && touch "$BFS_STAMP" "$BENCH_STAMP" "$COMPARISON_STAMP"
+    run_sdk build BfsFs.sln -c Release --nologo -v quiet && touch "$BFS_STAMP" "$BENCH_STAMP" "$COMPARISON_STAMP"
     return
   fi
   for project in "${projects[@]}"; do
-    dotnet build "tests/$project" -c Release --nologo -v quiet || return
+    run_sdk build "tests/$project" -c Release --nologo -v quiet || return
     # Otherwise ./bfs would build again, and replace the programs under running tests.
     case $project in
       BfsComparisonTests) touch "$COMPARISON_STAMP" ;;

@@ -100,6 +100,13 @@ Install your distribution's package dotnet-sdk-10.0, or follow
 https://learn.microsoft.com/dotnet/core/install/linux until 'dotnet --list-sdks' shows 10.0."
 }
 
+# run_sdk ARGUMENT...: runs dotnet for a build. With the runtime's settings for short programs instead of those for
+# servers, the compiler takes almost a third less processor time.
+run_sdk() {
+  DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcServer=0 DOTNET_gcConcurrent=0 \
+    DOTNET_GCgen0size=0x8000000 dotnet "$@"
+}
+
 # build_is_fresh DLL STAMP: whether the binaries are newer than their sources (directories too: files may be gone).
 build_is_fresh() {
   local sources=(BfsCore BfsReplica BfsClient packaging/monitoring
@@ -125,7 +132,7 @@ build_unless_fresh() {
   flock 9
   if ! build_is_fresh "$dll" "$stamp"; then
     for project in "$@"; do
-      output=$(cd "$BFS_ROOT" && dotnet build "$project" -c Release --nologo -v quiet 2>&1) ||
+      output=$(cd "$BFS_ROOT" && run_sdk build "$project" -c Release --nologo -v quiet 2>&1) ||
         # Each line once: the summary repeats all errors.
         { printf 'failed\n%s\n' "$output" | awk '!said[$0]++' >&2; exit 1; }
     done

@@ -33,7 +33,7 @@ build_quietly() {
   local message=$1
   shift
   # The same paths are in programs and symbols wherever they are built.
-  dotnet "$@" -c Release --nologo -v quiet -p:RunAnalyzers=false -p:CompileAhead=false \
+  run_sdk "$@" -c Release --nologo -v quiet -p:RunAnalyzers=false -p:CompileAhead=false \
     --artifacts-path "$build" "-p:Version=$version" "-p:PathMap=$BFS_ROOT=/bfs%2C$build=/build" \
     >"$build/log" 2>&1 || { cat "$build/log"; die "$message"; }
 }

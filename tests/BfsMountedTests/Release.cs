@@ -17,8 +17,8 @@ internal static class Release
             cached=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-tests/$1
             if [ ! -d "$cached" ]; then
               cd "$2"; git -C "$0" archive $1 | tar x
-              unset DOTNET_TC_CallCountingDelayMs
-              dotnet build scripts/run.slnf -c Release -v quiet -nodeReuse:false -p:RunAnalyzers=false \
+              unset DOTNET_TC_CallCountingDelayMs; BFS_ROOT=$0; . "$0/scripts/common.sh"
+              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false -p:RunAnalyzers=false \
                 -p:CompileAhead=false -p:GenerateDocumentationFile=false -p:DebugType=none -p:NuGetAudit=false >&2
               mkdir -p "${cached%/*}"; partial=$(mktemp -d "$cached.XXXXXX"); trap 'rm -rf "$partial"' EXIT
               cp -r --parents Bfs{Client,Replica}/bin "$partial"

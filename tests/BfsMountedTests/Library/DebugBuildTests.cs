@@ -10,9 +10,10 @@ public sealed class DebugBuildTests
     public void The_sources_compile_in_Debug()
     {
         using var scratch = new ClusterFixture();
-        string projects = Path.Combine(Repository.Root, "BfsFs.sln");
-        scratch.RunWithin(20 * 60_000, "env", "-u", RuntimeSettings.CompileDelay, "dotnet", "build", projects,
-            "-c", "Debug", "-v", "quiet", "-p:RunAnalyzers=false", "-p:GenerateDocumentationFile=false",
-            "-p:DebugType=none", "-nodeReuse:false", "--artifacts-path", scratch.PathOf("artifacts")).Succeeded();
+        scratch.RunWithin(20 * 60_000, "env", "-u", RuntimeSettings.CompileDelay, "bash", "-c", """
+            . "$0/scripts/common.sh"
+            run_sdk build "$0/BfsFs.sln" -c Debug -v quiet -nodeReuse:false -p:RunAnalyzers=false \
+              -p:GenerateDocumentationFile=false -p:DebugType=none --artifacts-path "$1"
+            """, Repository.Root, scratch.PathOf("artifacts")).Succeeded();
     }
 }
