@@ -16,7 +16,13 @@ internal static unsafe class Sha256
 
     private static readonly Plain? Functions = Plain.TryLoad();
 
-    public static Digest Of(ReadOnlySpan<byte> message)
+    /// <summary>Gives the same results as <see cref="Of"/>, in its place; only on a simulation's thread.</summary>
+    [field: ThreadStatic]
+    public static Func<ReadOnlySpan<byte>, Digest>? Cache { get; set; }
+
+    public static Digest Of(ReadOnlySpan<byte> message) => Cache is { } cache ? cache(message) : Compute(message);
+
+    public static Digest Compute(ReadOnlySpan<byte> message)
     {
         Digest digest = default;
         Hash(message, MemoryMarshal.AsBytes(new Span<Digest>(ref digest)));

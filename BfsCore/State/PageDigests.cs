@@ -65,7 +65,7 @@ internal static class PageDigests
         Span<Digest> digests)
     {
         Span<Digest> hashed = stackalloc Digest[Batch];
-        bool inLanes = offsets.Length >= MinInLanes && Sha256Lanes.IsSupported;
+        bool inLanes = offsets.Length >= MinInLanes && Sha256Lanes.IsSupported && Sha256.Cache is null;
         if (inLanes)
         {
             Sha256Lanes.Hash(in origin, offsets, PagedState.PageBytes, hashed[..offsets.Length]);

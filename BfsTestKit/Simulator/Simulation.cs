@@ -181,6 +181,7 @@ internal sealed class Simulation : ISimulation
     /// <summary>Runs the seed. Throws <see cref="SimulationException"/> on a violation.</summary>
     public SimResult Run()
     {
+        using var digests = new DigestCache();
         _faults.Draw();
         foreach (ReplicaNode replica in _replicas)
         {

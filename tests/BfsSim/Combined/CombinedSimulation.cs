@@ -95,6 +95,7 @@ internal sealed class CombinedSimulation : ISimulation
 
     public SimResult Run()
     {
+        using var digests = new DigestCache();
         Found();
         _nemesis.Begin();
         _chainNemesis.Begin();

@@ -66,6 +66,7 @@ internal sealed class MountSimulation : ISimulation
 
     public SimResult Run()
     {
+        using var digests = new DigestCache();
         _scheduler.Spawn(WatchAsync());
         _cluster.Run(RunAsync);
         return Summarise();
