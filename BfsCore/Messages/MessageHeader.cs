@@ -85,7 +85,7 @@ public static class MessageHeader
         {
             return false;
         }
-        tag = (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
+        tag = TagOf(message);
         return true;
     }
 
@@ -124,4 +124,6 @@ public static class MessageHeader
         BinaryPrimitives.WriteUInt64LittleEndian(m[at..], value);
     internal static void I64(Span<byte> m, int at, long value) =>
         BinaryPrimitives.WriteInt64LittleEndian(m[at..], value);
+
+    internal static MessageTag TagOf(ReadOnlySpan<byte> message) => (MessageTag)U16(message, 0);
 }

@@ -44,7 +44,7 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
     public void MulticastToReplicas(ReadOnlySpan<byte> message)
     {
         network.MulticastToReplicas(Lies == Lies.None ? message : Falsify(message));
-        if (Tells(Lies.Forgeries) && TagOf(message) is MessageTag.StatusActive or MessageTag.Commit)
+        if (Tells(Lies.Forgeries) && MessageHeader.TagOf(message) is MessageTag.StatusActive or MessageTag.Commit)
         {
             network.MulticastToReplicas(Invert(message, ^config.Format.AuthenticatorBytes..));
         }
@@ -71,8 +71,6 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
     public long MicrosSinceDelivery(ReplicaId replica, int slot) =>
         ((ILinkMonitor)network).MicrosSinceDelivery(replica, slot);
 
-    private static MessageTag TagOf(ReadOnlySpan<byte> message) => (MessageTag)MessageHeader.U16(message, 0);
-
     private static byte[] Invert(ReadOnlySpan<byte> message, Range range)
     {
         byte[] copy = message.ToArray();
@@ -85,7 +83,7 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
 
     private bool Tells(Lies lie) => (Lies & lie) != 0;
 
-    private ReadOnlySpan<byte> Falsify(ReadOnlySpan<byte> message) => TagOf(message) switch
+    private ReadOnlySpan<byte> Falsify(ReadOnlySpan<byte> message) => MessageHeader.TagOf(message) switch
     {
         MessageTag.Commit when Tells(Lies.Votes) => Authenticate(Invert(message, 24..56), Vote.HeaderBytes),
         MessageTag.Prepare when Tells(Lies.Votes) && config.Tolerates == FaultModel.Crashes =>

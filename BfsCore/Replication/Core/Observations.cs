@@ -45,7 +45,7 @@ internal sealed class Observations(ReplicaId id, ClusterConfig config, ReplicaCl
             ? proof : proof.Slice(id.Value * MessageHeader.TagBytes, MessageHeader.TagBytes);
         // A restarted replica writes zeros until it has the key. A new primary forwards VIEW-CHANGEs of any age.
         if (_forgeries.IsForged(named, clock.Micros) && own.ContainsAnyExcept((byte)0)
-            && (MessageTag)MessageHeader.U16(header, 0) != MessageTag.ViewChange)
+            && MessageHeader.TagOf(header) != MessageTag.ViewChange)
         {
             Add(named, Offense.ForgedMessage);
         }

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Net;
 using BfsCore.Messages;
 using BfsCore.Replication;
@@ -126,7 +125,7 @@ internal sealed class Channels : IDisposable
     /// <summary>Notes a message for all replicas: a NEW-KEY is retransmitted to those that may lack it.</summary>
     public void Announce(ReadOnlySpan<byte> message)
     {
-        if (TagOf(message) == MessageTag.NewKey)
+        if (MessageHeader.TagOf(message) == MessageTag.NewKey)
         {
             _newKey = message.ToArray();
         }
@@ -148,7 +147,7 @@ internal sealed class Channels : IDisposable
         {
             return false;
         }
-        bool brings = BringsKeys(TagOf(message));
+        bool brings = BringsKeys(MessageHeader.TagOf(message));
         if (peer is not null && (!brings || peer.Channel.IsEstablished))
         {
             peer.Channel.Send(message, WaitSet.ClockMicros);
@@ -194,9 +193,6 @@ internal sealed class Channels : IDisposable
         }
         return true;
     }
-
-    private static MessageTag TagOf(ReadOnlySpan<byte> message) =>
-        (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
 
     /// <summary>The messages that must arrive before there are keys.</summary>
     private static bool BringsKeys(MessageTag tag) => tag is MessageTag.NewKey or MessageTag.KeyRequest

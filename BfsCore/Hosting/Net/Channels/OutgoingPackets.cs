@@ -45,7 +45,7 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     /// <param name="congested">Nor is a small one. On a fast path it is not worth the search.</param>
     public void Add(ReadOnlySpan<byte> message, bool congested)
     {
-        var tag = (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
+        MessageTag tag = MessageHeader.TagOf(message);
         bool urgent = tag != MessageTag.Request && message.Length <= Bundle.MaxMessageBytes;
         Queue<PacketBody> queue = urgent ? _urgent : _bulk;
         ulong name = 0;
