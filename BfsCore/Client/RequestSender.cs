@@ -52,7 +52,6 @@ internal sealed class RequestSender(ClientContext client, INetwork network, IEnt
         }
     }
 
-    /// <inheritdoc cref="RequestGate.HasDrained"/>
     public bool HasDrained() => _gate?.HasDrained(_clock.Micros) == true;
 
     /// <summary>Sends a new operation, or holds it until the links can take it.</summary>

@@ -9,19 +9,15 @@ internal readonly struct ReplicaHealth(ReplicaComponents parts)
     /// <summary>Whether it can have a request of its own ordered.</summary>
     public bool CanProbe => parts.Space.CanProbe;
 
-    /// <inheritdoc cref="Reservations.HasRefused"/>
     public bool CannotGrow => parts.Reservations.HasRefused;
 
-    /// <inheritdoc cref="SpaceOperation.WaitedMicros"/>
     public long WaitedMicros => parts.Space.WaitedMicros;
 
-    /// <inheritdoc cref="SpaceOperation.Probe"/>
     public void Probe() => parts.Space.Probe();
 
     /// <summary>Since the last authentic message of another replica, or since the start.</summary>
     public long SilenceMicros(ReplicaId peer) =>
         peer == parts.Core.Id ? 0 : parts.Core.NowMicros - parts.Core.PeerMonitor.HeardMicros(peer);
 
-    /// <inheritdoc cref="Crypto.ReplicaKeys.CounterOf"/>
     public ulong KeyCounter(ReplicaId replica) => parts.Core.Keys.CounterOf(replica);
 }

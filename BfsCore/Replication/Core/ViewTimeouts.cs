@@ -75,7 +75,6 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     /// <summary>When a full log last got room again.</summary>
     public long LogOpenedMicros { get; private set; }
 
-    /// <inheritdoc cref="FailureDetector.IsPartitioned"/>
     public bool IsPartitioned => _detector.IsPartitioned;
 
     public long ConfiguredMicros => peers.Applied.ViewChangeTimeoutMillis * 1000L;

@@ -24,7 +24,6 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
 
     public PagedState Pages => node.State;
 
-    /// <inheritdoc cref="SimNode.Withhold"/>
     public void Withhold(byte[] message) => node.Withhold(message);
 
     /// <summary>Gives its engine a client's message.</summary>

@@ -76,7 +76,6 @@ internal sealed class PacketSender
     public bool IsBlockedBelow(int packets) =>
         _inFlightBytes >= _window.BytesAt(_polledMicros) && _inFlightBytes < (long)packets * PathMtu.MaxBytes;
 
-    /// <inheritdoc cref="StandingQueue.NeedsSample"/>
     public bool NeedsSample(long nowMicros) => IsIdle && _standing.NeedsSample(nowMicros);
 
     /// <param name="isBulkActive">See <see cref="BulkActivity"/>.</param>

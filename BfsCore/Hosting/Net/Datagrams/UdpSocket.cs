@@ -88,7 +88,6 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
     /// <summary>Including the kernel's own bookkeeping.</summary>
     public int ReceiveBufferBytes => Socket.ReceiveBufferSize;
 
-    /// <inheritdoc cref="SendBatch.Dropped"/>
     public long Dropped => _sending.Dropped + _probesDropped;
 
     public long Sent => _sending.Sent;
