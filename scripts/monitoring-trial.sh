@@ -39,3 +39,4 @@ for program in chromium promtool fusermount3; do
 done
 cd "$BFS_ROOT"
 dotnet test tests/BfsTests -c Release --nologo --filter 'FullyQualifiedName~BfsTests.Monitoring'
+dotnet test tests/BfsMountedTests -c Release --nologo --filter 'FullyQualifiedName~Mounted.ServedClusterTests'
