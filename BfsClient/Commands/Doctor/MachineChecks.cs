@@ -75,11 +75,14 @@ internal static class MachineChecks
     {
         string? path = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
             .Select(directory => Path.Combine(directory, Helper)).FirstOrDefault(File.Exists);
-        return path is not null && (File.GetUnixFileMode(path) & UnixFileMode.SetUser) != 0
+        const string advice = "only root can mount drives; for others: sudo apt-get install";
+        if (path is null)
+        {
+            return Finding.Attention(Helper, "is missing", $"{advice} fuse3");
+        }
+        return (File.GetUnixFileMode(path) & UnixFileMode.SetUser) != 0
             ? Finding.Well(Helper, path)
-            : Finding.Attention(Helper, path is null ? "is missing" : $"{path} is not set-user-ID root",
-                "only root can mount drives; for others: sudo apt-get install "
-                + (path is null ? "fuse3" : "--reinstall fuse3"));
+            : Finding.Attention(Helper, $"{path} is not set-user-ID root", $"{advice} --reinstall fuse3");
     }
 
     /// <param name="alone">All replicas are on this machine: they share its clock.</param>

@@ -97,8 +97,12 @@ internal static class RecoveryReportText
     private static string Pages(RecoveryRecord record)
     {
         string[] owners = [.. record.CorruptPages.Select(p => p.What).OfType<string>().Distinct()];
-        return record.PagesCorrupt == 0 ? "" : Invariant($"{record.PagesCorrupt}")
-            + (owners.Length == 0 ? "" : ": " + string.Join("; ", owners.Take(3)) + (owners.Length > 3
-                ? Invariant($"; and {owners.Length - 3} more") : ""));
+        if (record.PagesCorrupt == 0)
+        {
+            return "";
+        }
+        string named = owners.Length == 0 ? "" : ": " + string.Join("; ", owners.Take(3));
+        string more = owners.Length > 3 ? Invariant($"; and {owners.Length - 3} more") : "";
+        return Invariant($"{record.PagesCorrupt}{named}{more}");
     }
 }

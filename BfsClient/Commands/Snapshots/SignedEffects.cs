@@ -28,12 +28,24 @@ internal static class SignedEffects
             .. command.Schedule is { } next ? ScheduleRules.Risks(list, next).Select(risk => $"warning: {risk}") : []];
     }
 
-    public static IEnumerable<string> Before(SnapshotList list, MemberChange change) =>
-        CommandOf(change) is not { } command ? []
-        : [.. command.Deleted.Select(id => list.Find(id) is not { } one ? $"{id} is no snapshot now"
-                : $"{id} is \"{UserText.Of(one.Name)}\" of {SnapshotText.Time(one.Time)} UTC"
-                    + (one.ProtectedNanos > 0 ? $", which is protected for {SnapshotText.Protection(one)}" : "")),
-            .. command.Schedule is null ? (string[])[] : [$"until now: {DriveCommandText.Of(list.Schedule)}"]];
+    public static IEnumerable<string> Before(SnapshotList list, MemberChange change)
+    {
+        if (CommandOf(change) is not { } command)
+        {
+            return [];
+        }
+        List<string> lines = [.. command.Deleted.Select(id =>
+            list.Find(id) is { } one ? $"{id} is {Described(one)}" : $"{id} is no snapshot now")];
+        if (command.Schedule is not null)
+        {
+            lines.Add($"until now: {DriveCommandText.Of(list.Schedule)}");
+        }
+        return lines;
+
+        static string Described(SnapshotInfo snapshot) =>
+            $"\"{UserText.Of(snapshot.Name)}\" of {SnapshotText.Time(snapshot.Time)} UTC"
+            + (snapshot.ProtectedNanos > 0 ? $", which is protected for {SnapshotText.Protection(snapshot)}" : "");
+    }
 
     /// <exception cref="CommandException">The replicas have skipped a part of a command that is in force.</exception>
     public static void CheckAfter(ClusterDirectory directory, MemberChange change)

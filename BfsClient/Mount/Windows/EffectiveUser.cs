@@ -16,8 +16,11 @@ internal static class EffectiveUser
         {
             user = new Caller(FileLimits.Nobody, FileLimits.Nobody);
         }
-        return client is null || client.MayUseGroup(user.Gid) ? user
-            : new Caller(user.Uid, client.MayUseGroup(user.Uid) || client.AllowedGids.Count == 0
-                ? user.Uid : client.AllowedGids[0]);
+        if (client is null || client.MayUseGroup(user.Gid))
+        {
+            return user;
+        }
+        bool usesOwnGroup = client.MayUseGroup(user.Uid) || client.AllowedGids.Count == 0;
+        return new Caller(user.Uid, usesOwnGroup ? user.Uid : client.AllowedGids[0]);
     }
 }

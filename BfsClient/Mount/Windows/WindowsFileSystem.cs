@@ -63,10 +63,12 @@ internal sealed partial class WindowsFileSystem
         Outcome<FileAttributes> now = attributes == 0 || file.IsDirectory ? Errno.Ok
             : await _files.GetAttrAsync(_caller, file.File);
         bool readOnly = (attributes & System.IO.FileAttributes.ReadOnly) != 0;
-        return now.Failed || now.Value.Mode == 0 || FileDetails.IsReadOnly(now.Value) == readOnly
-            ? NtStatuses.Of(now.Error)
-            : await SetModeAsync(file.File, readOnly ? now.Value.Mode & ~FileDetails.AnyWrite
-                : now.Value.Mode | FileDetails.OwnerWrite);
+        if (now.Failed || now.Value.Mode == 0 || FileDetails.IsReadOnly(now.Value) == readOnly)
+        {
+            return NtStatuses.Of(now.Error);
+        }
+        return await SetModeAsync(file.File,
+            readOnly ? now.Value.Mode & ~FileDetails.AnyWrite : now.Value.Mode | FileDetails.OwnerWrite);
     }
 
     /// <summary>Null times stay unchanged. The creation time cannot be changed on the drive.</summary>

@@ -159,9 +159,11 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
                 continue;
             }
             (uint first, uint second) = (file.FirstParent, file.SecondParent);
-            if (first == 0 ? second != 0 || (isComplete && volume.Has(Feature.ConfinedClients))
-                : _namesIn.GetValueOrDefault((number, first)) < (first == second ? Math.Max(2, file.Nlink) : 1)
-                    || (second != 0 && !_namesIn.ContainsKey((number, second))))
+            long neededNames = first == second ? Math.Max(2, file.Nlink) : 1;
+            bool isFirstWrong = first == 0
+                ? second != 0 || (isComplete && volume.Has(Feature.ConfinedClients))
+                : _namesIn.GetValueOrDefault((number, first)) < neededNames;
+            if (isFirstWrong || (second != 0 && !_namesIn.ContainsKey((number, second))))
             {
                 problems.Add($"inode {number} has the wrong parents {first} and {second}");
             }

@@ -297,10 +297,15 @@ internal sealed class Directory(Volume volume)
         Leaf.SetInode(leaf, at, inode);
     }
 
-    private Span<byte> ChangeLeafFor(ref Inode directory, ulong key) =>
-        directory.IsInline ? directory.Content
-        : volume.ChangeBlock((directory.Flags & InodeFlags.Indexed) == 0
-        ? directory.Map[0] : Walk(directory.Map[0], key).Leaf);
+    private Span<byte> ChangeLeafFor(ref Inode directory, ulong key)
+    {
+        if (directory.IsInline)
+        {
+            return directory.Content;
+        }
+        bool isIndexed = (directory.Flags & InodeFlags.Indexed) != 0;
+        return volume.ChangeBlock(isIndexed ? Walk(directory.Map[0], key).Leaf : directory.Map[0]);
+    }
 
     /// <summary>Removes an existing name, and frees blocks that become empty.</summary>
     public void Remove(ref Inode directory, ReadOnlySpan<byte> name)

@@ -112,8 +112,10 @@ internal sealed class VolumeSpace(Volume volume)
     /// most 4 MB, and always enough for one name. With several zones one in 256, because directories cannot use blocks
     /// that are freed in the other zones.
     /// </summary>
-    public long BlocksForNames => !volume.Has(Rule.BlocksForNames) ? 0
-        : Math.Max(Directory.MaxNewBlocks, Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024));
+    public long BlocksForNames =>
+        volume.Has(Rule.BlocksForNames) ? Math.Max(Directory.MaxNewBlocks, ShareForNames) : 0;
+
+    private long ShareForNames => Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024);
 
     /// <summary>What new blocks and inodes may take on the hosts' disks while there are snapshots.</summary>
     public static long DiskBytesFor(long blocks, long inodes) =>

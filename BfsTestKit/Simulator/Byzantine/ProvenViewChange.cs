@@ -21,13 +21,13 @@ internal sealed class ProvenViewChange(FaultyReplica self)
         var certificates = new List<byte>();
         if (self.Format.Signed)
         {
-            c = stable.Value == 0
-                ? [] : [_checkpoints.TryGetValue(stable, out (ViewChangeEntry Entry, byte[] Certificate) known)
-                    && self.Random.PerMille(800)
-                ? known.Entry : new ViewChangeEntry(stable, self.Random.NextDigest(), default)];
-            foreach (ViewChangeEntry entry in c)
+            c = [];
+            if (stable.Value != 0)
             {
-                certificates.AddRange(_checkpoints.TryGetValue(stable, out known) ? known.Certificate
+                bool isKnown = _checkpoints.TryGetValue(stable, out (ViewChangeEntry Entry, byte[] Certificate) known);
+                c = [isKnown && self.Random.PerMille(800)
+                    ? known.Entry : new ViewChangeEntry(stable, self.Random.NextDigest(), default)];
+                certificates.AddRange(isKnown ? known.Certificate
                     : Forged(Certificate.CheckpointBytes(self.Format), _checkpoints.Values.Select(k => k.Certificate)));
             }
             p = [.. p.Where(e => e.Seq > stable)];

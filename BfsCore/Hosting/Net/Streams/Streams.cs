@@ -49,9 +49,10 @@ internal sealed class Streams : IDisposable
     {
         (_config, _host, _isClient, _onOneMachine) = (config, host, isClient, onOneMachine);
         _byPlace = new StreamPeer?[config.PrincipalCount];
+        RecordProtection betweenMachines =
+            config.Encryption == Encryption.Never ? RecordProtection.Authenticated : RecordProtection.Encrypted;
         _settings = onOneMachine ? new(RecordProtection.None, OneMachineToleranceMicros, Wake)
-            : new(config.Encryption == Encryption.Never ? RecordProtection.Authenticated : RecordProtection.Encrypted,
-                ToleranceMicros, Wake);
+            : new(betweenMachines, ToleranceMicros, Wake);
     }
 
     public string? Problem => _listener?.Problem;
