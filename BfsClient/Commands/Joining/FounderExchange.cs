@@ -132,6 +132,7 @@ internal sealed class FounderExchange : IDisposable
             : $"waiting for {Names(Unconfirmed())} to reach all the others and confirm";
 
         static string Names(IEnumerable<ReplicaInfo> replicas) => string.Join(", ", replicas.Select(r =>
-            $"{r.Host} ({(HostName.Of(r.Host).Addresses is [] ? "the name does not resolve" : $"port {r.Port}")})"));
+            HostName.Of(r.Host).Addresses is [] ? $"{r.Host} (the name does not resolve)"
+                : $"{r.Host} (UDP and TCP port {r.Port})"));
     }
 }

@@ -20,7 +20,7 @@ public sealed class FoundingTests
         using var founders = new Founders(signatures: 2);
         Task<ClusterConfig>[] early = [founders.Join("a", [0], Running), founders.Join("b", [1, 2], Running)];
         ClusterFixture.WaitFor(() => founders.Said.Contains(
-            $"a: waiting for 127.0.0.4 (port {founders.Invitation.Plan.BasePort + 3}) to join"));
+            $"a: waiting for 127.0.0.4 (UDP and TCP port {founders.Invitation.Plan.BasePort + 3}) to join"));
 
         ClusterConfig[] all = await Task.WhenAll([.. early, founders.Join("d", [3], Running)]);
 
