@@ -6,16 +6,17 @@ using BfsCore.Crypto;
 namespace BfsSim;
 
 /// <summary>
-/// Remembers this thread's digests of long messages until it is disposed. All replicas hash the same pages, and their
+/// Remembers this thread's digests of pages and the like until it is disposed. All replicas hash the same pages, and their
 /// scrubbers do so again and again. A hit compares every byte, so a damaged page gets its own digest.
 /// </summary>
 internal sealed class DigestCache : IDisposable
 {
-    private const int MinBytes = 1024;
+    private const int MinBytes = 1024, MaxBytes = 16 << 10;
 
     private readonly (byte[]? Message, Digest Digest)[] _slots = new (byte[]?, Digest)[8192];
 
-    public DigestCache() => Sha256.Cache = message => message.Length < MinBytes ? Sha256.Compute(message) : Of(message);
+    public DigestCache() => Sha256.Cache = message =>
+        message.Length is < MinBytes or > MaxBytes ? Sha256.Compute(message) : Of(message);
 
     public void Dispose() => Sha256.Cache = null;
 
