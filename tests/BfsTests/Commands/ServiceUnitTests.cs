@@ -111,7 +111,7 @@ public sealed class ServiceUnitTests
     }
 
     [Fact]
-    public void A_mount_helper_is_written_anew_when_its_program_is_gone()
+    public void A_mount_helper_is_written_again_when_its_program_is_gone()
     {
         string here = typeof(ServiceUnitTests).Assembly.Location;
         Assert.True(MountHelpers.HasProgram(MountHelpers.Script(["dotnet", here], "mount-helper")));

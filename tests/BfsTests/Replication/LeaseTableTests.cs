@@ -137,7 +137,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void A_lease_asked_for_anew_releases_no_reply()
+    public void A_lease_asked_for_again_releases_no_reply()
     {
         Execute(0, changes: false);
         AwaitedInvalidations change = Execute(1, changes: true);

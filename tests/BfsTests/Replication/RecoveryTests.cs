@@ -288,7 +288,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
-    public void A_state_that_claims_to_be_ahead_of_all_is_fetched_anew()
+    public void A_state_that_claims_to_be_ahead_of_all_is_fetched_again()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);

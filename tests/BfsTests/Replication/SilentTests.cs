@@ -73,7 +73,7 @@ public sealed class SilentTests
     [Theory]
     [InlineData(1_000_000)]
     [InlineData(0)]
-    public void Silence_outlives_a_log_that_begins_anew(long knownMicros)
+    public void Silence_outlives_a_log_that_begins_again(long knownMicros)
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);

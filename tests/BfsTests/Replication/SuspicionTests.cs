@@ -113,7 +113,7 @@ public sealed class SuspicionTests
     }
 
     [Fact]
-    public void A_batch_is_proposed_anew_without_what_nobody_else_can_authenticate()
+    public void A_batch_is_proposed_again_without_what_nobody_else_can_authenticate()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         RawClient liar = new RawClient(cluster, 1).Start();
@@ -163,7 +163,7 @@ public sealed class SuspicionTests
     }
 
     [Fact]
-    public void A_primary_that_proposed_anew_remembers_both_over_a_restart()
+    public void A_primary_that_proposed_again_remembers_both_over_a_restart()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         RawClient liar = new RawClient(cluster, 1).Start();
