@@ -261,7 +261,10 @@ public sealed class MutationQueueTests
             (_replicas.Calls.Count, _replicas.Calls.Count(call => call == Delivery.Durable)));
     }
 
-    /// <summary>Answers every change with success and nothing else, when the test wants, if it is its turn.</summary>
+    /// <summary>
+    /// Answers every change with success and nothing else, when the test wants, if it is its turn. The replies are
+    /// scripted because these changes are only numbered filler of exact sizes, which <see cref="TestDrive"/> refuses.
+    /// </summary>
     private sealed class Replicas : IRpcInvoker
     {
         private readonly List<(byte[] Operation, Memory<byte> Body, TaskCompletionSource<InvokeResult> Task)>
