@@ -6,8 +6,8 @@ using BfsCore.Crypto;
 namespace BfsSim;
 
 /// <summary>
-/// Remembers this thread's digests of pages and the like until it is disposed. All replicas hash the same pages, and their
-/// scrubbers do so again and again. A hit compares every byte, so a damaged page gets its own digest.
+/// Remembers this thread's digests of page-sized messages until it is disposed. All replicas hash the same pages, and
+/// their scrubbers do so again and again. A hit compares every byte, so a damaged page gets its own digest.
 /// </summary>
 internal sealed class DigestCache : IDisposable
 {
