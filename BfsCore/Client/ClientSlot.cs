@@ -165,7 +165,6 @@ internal sealed class ClientSlot(int n)
     public bool Prefers(in Reply reply, int weakQuorum) => !HasAnyResult || reply.Replica.Value == Replier
         || BitOperations.PopCount(WhoSaid(reply.Digest) | (1UL << reply.Replica.Value)) >= weakQuorum;
 
-    /// <summary>Whether the result with this digest is here.</summary>
     public bool HasResult(in Digest digest) => HasAnyResult && _resultDigest == digest;
 
     /// <summary>

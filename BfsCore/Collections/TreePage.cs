@@ -76,7 +76,6 @@ internal static class TreePage
 
     public static int ContentBytes(int valueBytes) => valueBytes > MaxInlineBytes ? PointerBytes : valueBytes;
 
-    /// <summary>A record's size, with its slot.</summary>
     public static int RecordBytes(int keyBytes, int contentBytes) => SlotBytes + HeadBytes + keyBytes + contentBytes;
 
     public static int FreeBytes(ReadOnlySpan<byte> page) =>

@@ -26,7 +26,6 @@ internal static class Sha256Lanes
     /// <summary>Most messages at once.</summary>
     public const int Lanes = 16;
 
-    /// <summary>Longest message, bytes.</summary>
     public const int MaxMessageBytes = 64 * 1024;
 
     private const int BlockBytes = 64;

@@ -161,7 +161,6 @@ public enum ExtendedChange : byte
     Remove = 3,
 }
 
-/// <summary>Flags in a file's attributes.</summary>
 [Flags]
 [EditorBrowsable(EditorBrowsableState.Never)]
 public enum AttributeFlags : uint
@@ -207,7 +206,6 @@ public readonly record struct FileHandle(uint Inode, uint Generation)
 {
     public const int SizeBytes = 8;
 
-    /// <summary>The root directory.</summary>
     public static readonly FileHandle Root = new(1, 0);
 
     public ulong Packed => ((ulong)Generation << 32) | Inode;
@@ -395,7 +393,6 @@ public enum Errno
     EEVICTED = 603,
 }
 
-/// <summary>Bounds of the file protocol.</summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class FileLimits
 {

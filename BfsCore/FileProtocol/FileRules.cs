@@ -15,7 +15,6 @@ public static class FileRules
     /// <summary>A file with more blocks needs indirect blocks.</summary>
     public const int DirectBlocks = 12;
 
-    /// <summary>The most hard links of a file.</summary>
     public const uint MaxLinks = 65_000;
 
     /// <summary>In a sticky directory only the owner of the file or of the directory removes or renames it.</summary>

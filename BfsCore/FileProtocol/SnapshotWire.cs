@@ -34,7 +34,6 @@ internal static class SnapshotWire
     /// <summary>Whether a handle names <see cref="Directory"/> or a file in a snapshot. None can be changed.</summary>
     public static bool IsOfSnapshot(this FileHandle handle) => (handle.Inode & InodeBit) != 0;
 
-    /// <summary>The handle of an inode as it was in a snapshot.</summary>
     public static FileHandle HandleOf(uint snapshot, uint inode) => new(inode | InodeBit, snapshot);
 
     /// <summary>The number that a snapshot's file has, or had, on the live drive.</summary>

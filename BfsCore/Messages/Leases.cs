@@ -156,7 +156,6 @@ public readonly ref struct Grant
         return size;
     }
 
-    /// <summary>Writes one of the parts.</summary>
     public static void WritePart(Span<byte> message, int index, int part) =>
         U16(message, FixedBytes + (index * sizeof(ushort)), part);
 }

@@ -40,7 +40,6 @@ public readonly ref struct Relay
         return true;
     }
 
-    /// <summary>Whether the digest in the header is that of the request message.</summary>
     public bool DigestIsRight() => Sha256.Of(Request) == MessageHeader.Digest(Message, 16);
 
     /// <summary>Writes everything but the MAC; returns the total size.</summary>

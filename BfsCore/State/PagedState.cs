@@ -61,7 +61,6 @@ public sealed unsafe class PagedState : IDisposable
     /// <summary>The total of pages copied before a modification; a page of zeros needs no copy.</summary>
     public long PagesCopied => _checkpoints.PagesCopied;
 
-    /// <summary>Page copies that checkpoints currently hold.</summary>
     public long CopiesHeld => _checkpoints.CopiesHeld;
 
     /// <summary>The total of page digests computed.</summary>
@@ -282,10 +281,8 @@ public sealed unsafe class PagedState : IDisposable
         _checkpoints.AmendNewest();
     }
 
-    /// <summary>The root digest at a checkpoint.</summary>
     public Digest CheckpointDigest(SeqNum n) => NodeDigestAt(n, 0, 0);
 
-    /// <summary>The digest of a partition at a checkpoint.</summary>
     public Digest NodeDigestAt(SeqNum n, int level, long index) => _checkpoints.NodeDigestAt(n, level, index);
 
     /// <summary>A page's content at a checkpoint; valid until the state next changes.</summary>

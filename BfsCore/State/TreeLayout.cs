@@ -69,7 +69,6 @@ internal sealed class TreeLayout
 
     public static long ParentOf(long index) => index >> FanoutBits;
 
-    /// <summary>The digest of an interior node of this tree.</summary>
     public Digest NodeDigest(int level, long index, ReadOnlySpan<byte> children) =>
         PartitionTree.NodeDigest(level - AddedLevels, index, children);
 

@@ -17,7 +17,6 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
 
     private ClusterClock? _clock;
 
-    /// <summary>A change, and the members before it.</summary>
     private sealed record Step(ClusterConfig Before, MemberChange Change)
     {
         public int Missing => Change.SignersIn(Before).Missing(Change);

@@ -33,7 +33,6 @@ internal sealed class Exposition
     }
 }
 
-/// <summary>A metric and its samples.</summary>
 internal sealed class MetricFamily(string name, string type, string help, string[] labels)
 {
     private readonly StringBuilder _text = new($"# HELP {name} {help}\n# TYPE {name} {type}\n");

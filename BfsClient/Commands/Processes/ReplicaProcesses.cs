@@ -75,7 +75,6 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// <summary>The process that is this replica, <see cref="ProcessLock.UnknownHolder"/>, or null.</summary>
     public int? PidOf(ReplicaId id) => ProcessLock.HolderOf(directory.PidFile(id));
 
-    /// <summary>The replica's recovery monitor, or null.</summary>
     public int? MonitorOf(ReplicaId id) => ProcessLock.HolderOf(directory.MonitorLock(id));
 
     /// <summary>

@@ -34,7 +34,6 @@ internal sealed class SnapshotLister(DriveConnection drive)
 
     public SnapshotList Ask() => (_asksHosts ? AskHosts() : null) ?? _asClient.Ask();
 
-    /// <summary>Lists the snapshots again and again.</summary>
     public IEnumerable<SnapshotList> Watch()
     {
         for (; _asksHosts; Thread.Sleep(PauseMillis))

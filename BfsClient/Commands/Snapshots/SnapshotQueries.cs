@@ -27,7 +27,6 @@ internal static class SnapshotQueries
     {
         public bool IsRestoring => list.Restore.Phase is RestorePhase.Waiting or RestorePhase.Running;
 
-        /// <summary>The snapshot, unless it is deleted.</summary>
         public SnapshotInfo? Find(uint id) => list.Snapshots.FirstOrDefault(s => s.Id == id && !s.IsDeleted);
 
         /// <param name="name">It may end with the slash that a shell's completion adds.</param>

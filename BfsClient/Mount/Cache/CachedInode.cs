@@ -51,7 +51,6 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>It is open or dirty here, and so cannot be evicted.</summary>
     public bool IsInUse { get; private set; }
 
-    /// <summary>This mount has mutated it.</summary>
     public bool WasMutatedLocally { get; private set; }
 
     /// <summary>Writes are buffered or in flight: the replicas' data lacks them.</summary>

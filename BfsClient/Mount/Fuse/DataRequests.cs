@@ -4,7 +4,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
-/// <summary>Requests on the data of an open file.</summary>
 internal sealed class DataRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
     OpenRequests opens, KernelView kernel, KernelPages pages, HandleTable handles, ReadBuffers buffers)
 {

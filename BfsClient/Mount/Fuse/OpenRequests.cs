@@ -6,7 +6,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
-/// <summary>Requests that open and release files and directories.</summary>
 internal sealed class OpenRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
     PathResolver paths, AttributeEncoder encoder, KernelView kernel, KernelPages pages, HandleTable handles,
     CopyUpDetector copyUps)

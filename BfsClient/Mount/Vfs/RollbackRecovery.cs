@@ -18,7 +18,6 @@ internal sealed class RollbackRecovery(Mutator mutator, Syncer syncer, LockLease
     // Set when the recovery from the last rollback has ended; null if there was none.
     private Latch? _recovered;
 
-    /// <summary>Waits for a recovery in progress.</summary>
     public ValueTask WaitAsync() => _recovered?.WaitAsync() ?? default;
 
     public void OnRollback()

@@ -5,7 +5,6 @@ namespace BfsClient.Mount.Windows;
 /// <summary>The handle of one CreateFile: a file, a directory, or only its attributes.</summary>
 internal sealed class OpenedFile
 {
-    /// <summary>The route to its parent directory.</summary>
     public required Route Parent { get; set; }
 
     public required Place Place { get; set; }

@@ -7,7 +7,6 @@ internal readonly record struct FoundFile(string Name, FileDetails Details);
 // Searching, renaming, deleting.
 internal sealed partial class WindowsFileSystem
 {
-    /// <summary>The entries of a directory that match a pattern.</summary>
     public async ValueTask<Answer<List<FoundFile>>> FindAsync(OpenedFile directory, string pattern)
     {
         if (!directory.IsDirectory)

@@ -119,7 +119,6 @@ internal sealed partial class WindowsFileSystem
             : await SetModeAsync(file.File, (now.Value.Mode & ~FileDetails.AnyPermission) | permissions);
     }
 
-    /// <summary>Bytes available to this user, in total, and free.</summary>
     public async ValueTask<Answer<(long Available, long Total, long Free)>> SpaceAsync()
     {
         Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, _root);

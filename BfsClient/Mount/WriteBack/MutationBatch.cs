@@ -54,10 +54,8 @@ internal sealed class MutationBatch(byte[] head)
     /// <summary>How many of its mutations have no result yet. A late batch is settled in parts.</summary>
     public int Unsettled => _mutations.Count;
 
-    /// <summary>The number of its first mutation.</summary>
     public long First { get; private set; }
 
-    /// <summary>The number of its last mutation.</summary>
     public long Last { get; private set; }
 
     /// <summary>Its result comes when it and all before it are durable.</summary>

@@ -27,7 +27,6 @@ public sealed class OpenFile
     /// <summary>Another mount had removed it when it was opened here.</summary>
     public bool WasRemoved => Attributes.Nlink == 0 && !Inode.Orphaned;
 
-    /// <summary>It is the only open file of its inode on this mount.</summary>
     public bool IsOnlyOpen => Inode.OpenCount == 1;
 
     /// <summary>The released name of <see cref="IsOnlyOpen"/>.</summary>

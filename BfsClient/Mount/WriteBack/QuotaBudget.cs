@@ -27,7 +27,6 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
     private readonly BackgroundWork _work = new();
     private bool _areShared;
 
-    /// <summary>The drive has quotas.</summary>
     public bool AreSet { get; private set; }
 
     /// <summary>A delegation begins.</summary>

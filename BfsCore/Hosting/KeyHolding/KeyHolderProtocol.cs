@@ -38,7 +38,6 @@ public static class KeyHolderProtocol
 
     public static ReadOnlySpan<byte> Greeting => "BFS-KEY1"u8;
 
-    /// <summary>Writes the header of a call or a result.</summary>
     public static void WriteHeader(Span<byte> bytes, byte kind, int size)
     {
         bytes[0] = kind;

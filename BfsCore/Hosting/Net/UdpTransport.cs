@@ -111,7 +111,6 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     /// <exception cref="TransportException">No host name resolves.</exception>
     public static UdpTransport ForClient(ClusterConfig config) => new(config, id: null, betweenMachines: false);
 
-    /// <summary>The descriptor to wait on.</summary>
     public int Descriptor => _socket.Descriptor;
 
     /// <summary>

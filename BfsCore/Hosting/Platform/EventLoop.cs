@@ -71,7 +71,6 @@ public sealed class EventLoop : IDisposable
     /// <summary>Consulted before each linger: false while callers still wait for their replies.</summary>
     public Func<bool> MayLinger { get; set; } = () => true;
 
-    /// <summary>The time now.</summary>
     public Instant Now => new(Micros, (DateTime.UtcNow - DateTime.UnixEpoch).Ticks * 100);
 
     /// <summary>The monotonic clock alone, at half the cost.</summary>

@@ -28,7 +28,6 @@ public sealed record MonitorLine
     /// <summary>A phase that has begun, as in Table 8.11.</summary>
     public string? Phase { get; init; }
 
-    /// <summary>The command is done.</summary>
     public bool Done { get; init; }
 
     /// <summary>The command has failed: why, and what to do.</summary>
@@ -37,7 +36,6 @@ public sealed record MonitorLine
     /// <summary>The replica's process, when it runs.</summary>
     public int? Pid { get; init; }
 
-    /// <summary>The record of a finished recovery.</summary>
     public RecoveryRecord? Record { get; init; }
 
     /// <summary>Status: why the replica exited unasked, and what to do; else null.</summary>

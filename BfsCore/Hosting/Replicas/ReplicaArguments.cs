@@ -2,7 +2,6 @@ using System.Globalization;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>The role of one of a replica's processes.</summary>
 internal enum Role
 {
     /// <summary>The replica itself.</summary>

@@ -55,7 +55,6 @@ internal static class ChangeEncoding
     public static byte[] Statement(MemberChange change) => change.IsExtended
         ? [.. "BFS signed change"u8, .. SHA256.HashData(ExtendedContent(change))] : BasicContent(change);
 
-    /// <summary>The size of a change with so many signatures.</summary>
     public static int SizeOf(MemberChange change, int signatures) =>
         Content(change).Length + (change.IsExtended ? signatures * (1 + SignatureBytes) : SignatureBytes);
 

@@ -331,7 +331,6 @@ public sealed partial record ClusterConfig
         return slot < SlotsPerClient ? ClientIndex(id) : -1;
     }
 
-    /// <summary>The requester with that index.</summary>
     public ClientId RequesterAt(int index) =>
         index < Clients.Count ? Clients[index].Id : new ClientId(index - Clients.Count);
 

@@ -93,7 +93,6 @@ public sealed class OldBatches(ClusterConfig config)
         return true;
     }
 
-    /// <summary>Discards the batches up to the stable checkpoint.</summary>
     public void DiscardThrough(SeqNum stable) => _batches.RemoveThrough(stable);
 
     /// <summary>

@@ -16,7 +16,6 @@ internal sealed class PacedTraffic(ClusterConfig config)
 
     public static bool IsPaced(StoredRequest request) => request.OperationBytes >= FlowLimits.PacedBytes;
 
-    /// <summary>The bytes of a batch's paced requests.</summary>
     public static long BytesOf(LogEntry entry)
     {
         long bytes = 0;

@@ -19,7 +19,6 @@ public sealed class RequestQueue(long firstArrival = 0)
     /// <summary>How many requests are not yet in a batch.</summary>
     public int UnorderedCount { get; private set; }
 
-    /// <summary>The first signed request.</summary>
     public StoredRequest? FirstSigned => SignedFrom(First);
 
     internal bool AnySigned => _signed > 0;

@@ -6,7 +6,6 @@ namespace BfsCore.Replication;
 internal sealed class ReservationStatements(int n, ReplicaId id, Quorums quorums, Outbox outbox,
     Reservations reservations, SystemRequests requests) : ISystemOperation
 {
-    /// <summary>The latest statement of each replica.</summary>
     private readonly (long SizeBytes, long TimeNanos, byte[]? Message)[] _latest = new (long, long, byte[]?)[n];
 
     /// <summary>Tells the others that this replica has room for a size, if it has.</summary>

@@ -188,7 +188,6 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
     private readonly record struct NewAttributes(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong Size,
         long AtimeNanos, long MtimeNanos)
     {
-        /// <summary>Whether any of these fields is set.</summary>
         public bool Sets(SetAttrMask fields) => (Mask & fields) != 0;
     }
 }

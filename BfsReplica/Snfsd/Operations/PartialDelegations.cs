@@ -12,7 +12,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     /// <summary>How long a holder may take to write back its changes after a recall.</summary>
     public const long RecallNanos = 2 * Timestamps.NanosPerSecond;
 
-    /// <summary>The pause after a revocation.</summary>
     public const long RevocationPauseNanos = 600 * Timestamps.NanosPerSecond;
 
     /// <summary>A longer gap between refusals counts as this much: the replicas may have been unavailable.</summary>
@@ -203,7 +202,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         }
     }
 
-    /// <summary>Ends the caller's delegation.</summary>
     public void Return(scoped in Caller caller)
     {
         ChargeWait(volume.Own.Slot, caller);

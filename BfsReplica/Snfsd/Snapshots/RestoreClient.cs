@@ -108,7 +108,6 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
         Run(isDirectory ? FileOp.Rmdir : FileOp.Unlink, writer);
     }
 
-    /// <summary>Sets some attributes to those of an inode.</summary>
     public void SetAttributes(FileHandle file, SetAttrMask mask, in Inode like)
     {
         WireWriter writer = Begin(file);

@@ -26,7 +26,6 @@ internal enum InodeFlags : uint
     /// <summary>The inode has an access ACL that differs from its mode.</summary>
     Acl = 32,
 
-    /// <summary>The directory has a default ACL.</summary>
     DefaultAcl = 64,
 
     /// <summary>As <see cref="AttributeFlags.IsImmutable"/>.</summary>

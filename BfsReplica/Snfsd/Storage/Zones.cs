@@ -55,7 +55,6 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
 
     public bool IsUsed(long block) => bitmap.IsUsed(block - 1);
 
-    /// <summary>The zone that a block is in.</summary>
     public int Of(long block) => Count > 1 ? (int)((block - 1) / layout.ZoneBlocks) : 0;
 
     public long FreeIn(Reach reach)

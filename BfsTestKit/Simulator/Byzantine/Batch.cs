@@ -59,7 +59,6 @@ internal sealed class Batch
         return self.Seal(message);
     }
 
-    /// <summary>The digest that a PRE-PREPARE names.</summary>
     public static Digest DigestOf(byte[] prePrepare) => Digest.Read(prePrepare.AsSpan(32));
 
     /// <summary>

@@ -38,7 +38,6 @@ internal abstract class FaultyNode(SimNode node, EventQueue events, SimRandom ra
             EveryMilli(strategy, act, afterMicros: 0, milli + 1);
         });
 
-    /// <summary>Counts a lie.</summary>
     public void Count(ISendStrategy strategy) => tally.Add($"lies of {strategy.GetType().Name}");
 
     /// <summary>Sets the offset of the node's wall clock.</summary>

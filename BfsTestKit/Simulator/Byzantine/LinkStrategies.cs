@@ -1,6 +1,5 @@
 namespace BfsSim.Byzantine;
 
-/// <summary>Sends nothing.</summary>
 internal sealed class Mute : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)

@@ -63,7 +63,6 @@ internal static class StrategyLibrary
         self => new Replayer(self.Random.Fork()),
     ];
 
-    /// <summary>A replica's strategy by its name.</summary>
     public static ISendStrategy Create(string name, FaultyReplica self) => name switch
     {
         nameof(Conspirator) => new Conspirator(self),
@@ -84,7 +83,6 @@ internal static class StrategyLibrary
         _ => throw new ArgumentException($"no strategy of replicas is called {name}", nameof(name)),
     };
 
-    /// <summary>A client's strategy by its name.</summary>
     public static ISendStrategy Create(string name, FaultyClient self) => name switch
     {
         nameof(NeverSigner) => new NeverSigner(self),

@@ -378,7 +378,6 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     }
 }
 
-/// <summary>Observes restarts of a replica's process.</summary>
 internal interface IRestartObserver
 {
     /// <param name="image">The checkpoint that its memory holds at first.</param>

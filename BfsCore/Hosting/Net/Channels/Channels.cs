@@ -200,7 +200,6 @@ internal sealed class Channels : IDisposable
 
     public Channel? To(int principal) => _peers[_config.PlaceOf(principal)]?.Channel;
 
-    /// <summary>A message came in a plain datagram.</summary>
     public void OnPlain(ReadOnlySpan<byte> message, SourceAddress source)
     {
         if (_config.Encryption == Encryption.Always || !MessageHeader.TryReadTag(message, out MessageTag tag)

@@ -120,7 +120,6 @@ public sealed class StateFile : IDisposable
     /// <summary>The journal's size beyond its reserve; negative if the reserve could not be allocated.</summary>
     public long JournalExcessBytes => _reserve.ExcessBytes;
 
-    /// <summary>A save is in progress.</summary>
     public bool IsSaving => _save != null;
 
     /// <summary>A failed save has left a complete journal, which must be applied before any other save.</summary>
@@ -150,7 +149,6 @@ public sealed class StateFile : IDisposable
     public static StateFile Open(string directory, long sizeBytes, Digest cluster = default) =>
         Open(directory, sizeBytes, new StateFileOptions(cluster));
 
-    /// <summary>Opens or creates the state in a directory, with options.</summary>
     public static StateFile Open(string directory, long sizeBytes, in StateFileOptions options) =>
         Open(SystemStorage.Instance, directory, sizeBytes, options);
 
