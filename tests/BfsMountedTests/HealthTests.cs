@@ -16,7 +16,7 @@ public sealed class HealthTests() : ClusterTest(takesFaults: true)
     [Fact]
     public async Task Each_condition_comes_and_goes()
     {
-        Cluster.Start("--size", "8M");
+        Cluster.Start("--size", "16M");
         AwaitHealthy();
         FillDrive();
         await CutAllLinksAsync();
@@ -27,13 +27,13 @@ public sealed class HealthTests() : ClusterTest(takesFaults: true)
     private void FillDrive()
     {
         string drive = Cluster.Mount();
-        Cluster.Work(drive, "fallocate -l $(($(df --output=avail -B1 . | tail -1) - 400000)) large; sync large");
+        Cluster.Work(drive, "fallocate -l $(($(df --output=avail -B1 . | tail -1) - 800000)) large; sync large");
         Await("space", Warning, "nearly full");
-        Cluster.Work(drive, "dd if=/dev/zero of=rest bs=16K oflag=sync 2> /dev/null || true");
+        Cluster.Work(drive, "dd if=/dev/zero of=rest bs=16K conv=fsync 2> /dev/null || true");
         Await("space", Critical, "the drive is full");
-        Cluster.Work(drive, "rm large rest; mkdir d; cd d; seq 970 | xargs touch; sync .");
-        Await("inodes", Warning, "of 1024 inodes free");
-        Cluster.Work(drive, "cd d; seq 971 1100 | xargs touch 2> /dev/null || true");
+        Cluster.Work(drive, "rm large rest; mkdir d; cd d; seq 1900 | xargs touch; sync .");
+        Await("inodes", Warning, "of 2048 inodes free");
+        Cluster.Work(drive, "cd d; seq 1901 2100 | xargs touch 2> /dev/null || true");
         Await("inodes", Critical, "no file can be created");
         Cluster.Work(drive, "rm -r d");
         Bfs("unmount", drive);
