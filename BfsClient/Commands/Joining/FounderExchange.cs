@@ -1,3 +1,4 @@
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using BfsClient.Commands.Joining;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;

@@ -1,7 +1,7 @@
 using BfsClient;
 using BfsClient.Commands;
 using BfsClient.Commands.Activity;
-using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
 using BfsClient.Commands.Settings;
 using BfsClient.Commands.Snapshots;
 using BfsCore;

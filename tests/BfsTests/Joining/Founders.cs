@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;

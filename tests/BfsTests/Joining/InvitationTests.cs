@@ -1,4 +1,5 @@
 using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;

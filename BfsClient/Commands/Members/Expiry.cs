@@ -2,7 +2,7 @@ using System.Globalization;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 
-namespace BfsClient.Commands.Joining;
+namespace BfsClient.Commands.Members;
 
 /// <summary>When an invitation expires.</summary>
 internal static class Expiry
