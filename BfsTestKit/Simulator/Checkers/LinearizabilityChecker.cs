@@ -106,7 +106,10 @@ internal sealed class LinearizabilityChecker(ISequentialModel model)
             {
                 HistoryEntry entry = _entries[_next.Operation];
                 (string state, byte[] result) = _model.Apply(_state, entry.Operation);
-                if (entry.Result is not null ? !result.AsSpan().SequenceEqual(entry.Result) : !IsSeen(state))
+                // Without a response, an operation that changes nothing would only double the sets to visit.
+                bool fits = entry.Result is null
+                    ? state != _state && IsSeen(state) : result.AsSpan().SequenceEqual(entry.Result);
+                if (!fits)
                 {
                     continue;
                 }

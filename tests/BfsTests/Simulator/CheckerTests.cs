@@ -67,6 +67,12 @@ public sealed class CheckerTests
         Assert.False(IsLinearizable(lost, Entry(GetK, 1, 2, Found("1")), Entry(GetK, 3, 4, Nothing)));
     }
 
+    /// <summary>Power failures leave many such reads, as in seed 29 of the profile "blackout".</summary>
+    [Fact]
+    public void Reads_without_response_do_not_exhaust_the_search() => Assert.False(IsLinearizable([
+        .. Enumerable.Range(0, 30).Select(_ => Entry(GetK, 0, 0, null)),
+        Entry(Operation('p', "1"), 1, 2, Nothing), Entry(GetK, 3, 4, Found("1")), Entry(GetK, 5, 6, Nothing)]));
+
     /// <summary>A power failure took an append of which nothing but a refusal told.</summary>
     [Fact]
     public void An_operation_without_response_may_have_left_no_room_for_another()
