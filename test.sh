@@ -45,7 +45,6 @@ install_tools() {
   need python3 python3
   need nft nftables
   need spin spin
-  [ "$(id -u)" != 0 ] || need nft nftables
   need xz xz-utils
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2
@@ -137,14 +136,12 @@ run() {
   return "$code"
 }
 
-waiting=(BfsMountedTests BfsBenchTests)
-computing=(BfsTests BfsComparisonTests)
-all_projects=("${waiting[@]}" "${computing[@]}")
+all_projects=(BfsMountedTests BfsBenchTests BfsTests BfsComparisonTests)
 
 filter="" name=""
 while [ $# -gt 0 ]; do
   case "$1" in
-    --fast) filter="Category!=Long&Category!=Mounted&Category!=Slow${filter:+&($filter)}" ;;
+    --fast) filter="Category!=Mounted&Category!=Slow&Category!=Long${filter:+&($filter)}" ;;
     --long) export BFS_TEST_LONG=1 ;;
     --filter)
       [ $# -ge 2 ] || misused "--filter needs a value"
@@ -188,12 +185,16 @@ code=0
 # The tests start thousands of short-lived processes, which this spares from mapping all compiled code twice.
 export DOTNET_EnableWriteXorExecute=0
 SECONDS=0
-# The long unit tests know only virtual time, so they fill the pauses of the tests on drives, at a lower priority.
-# There they stall for many seconds, which other tests do not survive.
-{ [[ $filter == Category!=Long* ]] || run 10 "Category=Long${filter:+&($filter)}" "${computing[@]}"; } &
-run 0 "$filter" "${waiting[@]}" || code=$?
+# Tests that know only virtual time fill the pauses of the others, at a lower priority. There they stall for many
+# seconds, which a test with a real clock does not survive.
+virtual="Category=Long" real="Category!=Long"
+for area in Replication Simulator Snfsd; do
+  virtual+="|FullyQualifiedName~BfsTests.$area." real+="&FullyQualifiedName!~BfsTests.$area."
+done
+run 10 "($virtual)${filter:+&($filter)}" BfsTests &
+run 0 "$filter" BfsMountedTests BfsBenchTests BfsComparisonTests || code=$?
+run 0 "$real${filter:+&($filter)}" BfsTests || code=$?
 wait $! || code=$?
-run 0 "Category!=Long${filter:+&($filter)}" "${computing[@]}" || code=$?
 
 passed=$(counter passed) failed=$(counter failed)
 skipped=$(($(counter total) - $(counter executed)))
