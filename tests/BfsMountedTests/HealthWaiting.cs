@@ -19,7 +19,7 @@ internal static class HealthWaiting
             {
                 return status;
             }
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"the status stays: {StatusText.Summary(status)}");
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(5), $"the status stays: {StatusText.Summary(status)}");
         }
     }
 }

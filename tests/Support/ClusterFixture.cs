@@ -25,7 +25,8 @@ internal sealed record CommandResult(int ExitCode, string Output, string Error)
 /// </summary>
 internal sealed class ClusterFixture : IDisposable
 {
-    private const int CommandMillis = 300_000;
+    /// <summary>Only ends a test that hangs. Beside three other clusters, a soak can take five minutes.</summary>
+    private const int CommandMillis = 900_000;
 
     private readonly string _root = Directory.CreateTempSubdirectory("bfs-cluster-").FullName;
     private readonly List<string> _mounts = [];
@@ -168,7 +169,7 @@ internal sealed class ClusterFixture : IDisposable
         var watch = Stopwatch.StartNew();
         while (!condition())
         {
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), "the condition was never met");
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(5), "the condition was never met");
             // Many conditions ask all replicas, which takes processor time from what is awaited.
             Thread.Sleep(Math.Clamp((int)watch.ElapsedMilliseconds / 4, 10, 250));
         }
