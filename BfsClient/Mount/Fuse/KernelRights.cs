@@ -89,8 +89,23 @@ internal sealed class KernelRights
         _entries.TryGetValue(file.Handle.Packed, out Entry entry)
         && ((entry.Ambiguous | Differences(entry.Last, FileRights.Of(file))) & fields) == 0;
 
-    private static SetAttrMask Differences(FileRights a, FileRights b) => (a.Mode != b.Mode ? SetAttrMask.Mode : 0)
-        | (a.Uid != b.Uid ? SetAttrMask.Uid : 0) | (a.Gid != b.Gid ? SetAttrMask.Gid : 0);
+    private static SetAttrMask Differences(FileRights a, FileRights b)
+    {
+        SetAttrMask fields = 0;
+        if (a.Mode != b.Mode)
+        {
+            fields |= SetAttrMask.Mode;
+        }
+        if (a.Uid != b.Uid)
+        {
+            fields |= SetAttrMask.Uid;
+        }
+        if (a.Gid != b.Gid)
+        {
+            fields |= SetAttrMask.Gid;
+        }
+        return fields;
+    }
 
     /// <param name="List">The first ACL that it was given since it dropped its last; null if none.</param>
     /// <param name="Ambiguous">The fields of which it was sent different values.</param>
