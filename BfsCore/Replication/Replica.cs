@@ -108,6 +108,9 @@ public sealed class Replica : IServerEngine
     /// <summary>Partitions that the running transfer has not examined yet; pages may be missing there too.</summary>
     public long TransferPartsUnknown => _parts.Fetch.PartitionsUnknown;
 
+    /// <summary>An estimate of the pages that the running transfer has yet to fetch.</summary>
+    internal long TransferPagesLeft => _parts.Fetch.PagesMissing;
+
     /// <summary>
     /// The state was fetched, and the log does not lead to it: the host must save the image of the stable checkpoint.
     /// Until then the replica votes for what follows, but announces no checkpoint.

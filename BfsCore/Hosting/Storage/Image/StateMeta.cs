@@ -26,6 +26,10 @@ internal readonly record struct StateMeta(
     private const int UsedOffset = 96;
     private const int GrownFromOffset = 104;
     private const int ChecksumBytes = 32;
+    private const uint CleanStopFlag = 1;
+
+    /// <summary>Earlier releases take it for damage, and so do not trust the image either.</summary>
+    private const uint PartialFlag = 2;
     private const int FormatWithCluster = 2;
     private const int FormatWithUsed = 3;
     private const int FormatWithGrowth = 4;
@@ -47,8 +51,21 @@ internal readonly record struct StateMeta(
     /// <summary>The image may hold bulk data of the vote log, which earlier releases would erase.</summary>
     public bool IsShared { get; init; }
 
+    /// <summary>
+    /// A state transfer has replaced part of <see cref="Checkpoint"/>, so the image is of no checkpoint.
+    /// <see cref="Root"/> describes what it holds.
+    /// </summary>
+    public bool IsPartial { get; init; }
+
     /// <summary>Zero unless the state has grown.</summary>
     private long GrownFrom { get; init; }
+
+    private uint Flags => this switch
+    {
+        { IsPartial: true } => PartialFlag,
+        { CleanStop: true } => CleanStopFlag,
+        _ => 0,
+    };
 
     public static StateMeta OfUnknownContent(TreeLayout layout) =>
         new StateMeta(layout.Pages, default, default, CleanStop: false, Used: layout.Pages).In(layout);
@@ -69,7 +86,7 @@ internal readonly record struct StateMeta(
         var bytes = new byte[SizesBytes[format - 1]];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, Magic);
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(8), (uint)format);
-        BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(12), CleanStop ? 1u : 0u);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(12), Flags);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(16), Pages);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(24), Checkpoint.Value);
         Root.Write(bytes.AsSpan(32));
@@ -111,10 +128,13 @@ internal readonly record struct StateMeta(
         Digest cluster = format >= FormatWithCluster ? Digest.Read(bytes[ClusterOffset..]) : default;
         long used = format >= FormatWithUsed ? BinaryPrimitives.ReadInt64LittleEndian(bytes[UsedOffset..]) : pages;
         long from = format >= FormatWithGrowth ? BinaryPrimitives.ReadInt64LittleEndian(bytes[GrownFromOffset..]) : 0;
-        bool valid = flags <= 1 && pages >= 1 && checkpoint >= 0 && used >= 0 && used <= pages
+        bool valid = flags <= PartialFlag && pages >= 1 && checkpoint >= 0 && used >= 0 && used <= pages
             && (format < FormatWithGrowth || (format == FormatShared && from == 0)
                 || (from >= 1 && from < pages && pages <= TreeLayout.MaxPages));
-        var meta = new StateMeta(pages, new SeqNum(checkpoint), Digest.Read(bytes[32..]), flags == 1, used, cluster);
-        return valid ? meta with { GrownFrom = from, IsShared = format == FormatShared } : null;
+        var meta = new StateMeta(pages, new SeqNum(checkpoint), Digest.Read(bytes[32..]), flags == CleanStopFlag,
+            used, cluster);
+        return valid
+            ? meta with { GrownFrom = from, IsShared = format == FormatShared, IsPartial = flags == PartialFlag }
+            : null;
     }
 }
