@@ -298,6 +298,9 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
     /// <summary>The status as of the last second; null at first. Thread-safe.</summary>
     public MonitorAnswer? Status => _status?.Value;
 
+    /// <summary>On the replica's thread. An unreplicated server does not scrub.</summary>
+    public ScrubProgress Scrubbing => new() { PagesChecked = _counters.PagesScrubbed };
+
     /// <summary><see cref="Run"/> has ended because the replica has another address.</summary>
     public bool HasMoved => _changes.HasMoved;
 
