@@ -78,6 +78,10 @@ internal static partial class SettingsInput
         {
             return 1_000;
         }
+        if (name.EndsWith("Hours", StringComparison.Ordinal))
+        {
+            return 3_600_000;
+        }
         return name.EndsWith("Millis", StringComparison.Ordinal) ? 1 : 0;
     }
 

@@ -98,6 +98,11 @@ internal static class ClusterFields
         JsonObject file = JsonNode.Parse(ClusterFile.Serialize(config.Founding))!.AsObject();
         // A file without an administrator omits it.
         file["spareClients"] = config.Founding.Clients.Count - file["clients"]!.AsArray().Count;
+        // The file omits some settings at their defaults.
+        foreach (TunableSetting setting in TunableSettings.All)
+        {
+            file[setting.Name] = setting.Get(config.Founding);
+        }
         foreach (JsonNode? member in file["replicas"]!.AsArray().Concat(file["clients"]!.AsArray()))
         {
             Array.ForEach(["host", "port", "name"], part => member!.AsObject().Remove(part));

@@ -193,6 +193,9 @@ public static class ClusterFile
             ViewChangeTimeoutMillis = fields.Number("viewChangeTimeoutMillis", defaults.ViewChangeTimeoutMillis),
             ViewRotationCheckpoints = fields.Number("viewRotationCheckpoints", defaults.ViewRotationCheckpoints),
             ScrubPagesPerSecond = fields.Number("scrubPagesPerSecond", defaults.ScrubPagesPerSecond),
+            ScrubHours = fields.Number("scrubHours", defaults.ScrubHours),
+            TransferMegabytesPerSecond =
+                fields.Number("transferMegabytesPerSecond", defaults.TransferMegabytesPerSecond),
             KeyRefreshMillis = fields.Number("keyRefreshMillis", defaults.KeyRefreshMillis),
             WatchdogSeconds = fields.Number("watchdogSeconds", defaults.WatchdogSeconds),
             RecoveryAlarmSeconds = fields.Number("recoveryAlarmSeconds", defaults.RecoveryAlarmSeconds),
@@ -369,6 +372,15 @@ public static class ClusterFile
         json.WriteNumber("viewChangeTimeoutMillis", config.ViewChangeTimeoutMillis);
         json.WriteNumber("viewRotationCheckpoints", config.ViewRotationCheckpoints);
         json.WriteNumber("scrubPagesPerSecond", config.ScrubPagesPerSecond);
+        // Earlier releases refuse a field that they do not know, and their clusters keep their fingerprints.
+        if (config.ScrubHours != ClusterConfig.DefaultScrubHours)
+        {
+            json.WriteNumber("scrubHours", config.ScrubHours);
+        }
+        if (config.TransferMegabytesPerSecond != 0)
+        {
+            json.WriteNumber("transferMegabytesPerSecond", config.TransferMegabytesPerSecond);
+        }
         json.WriteNumber("keyRefreshMillis", config.KeyRefreshMillis);
         json.WriteNumber("watchdogSeconds", config.WatchdogSeconds);
         json.WriteNumber("recoveryAlarmSeconds", config.RecoveryAlarmSeconds);

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using BfsCore.Replication;
 
 namespace BfsCore.Hosting;
 
@@ -83,9 +82,9 @@ public static class MembershipClient
         }
         var first = new MemberSurvey(directory, config, AnswerTimeout);
         await RequireSupportAsync(first).ConfigureAwait(false);
-        if (change.NeedsVersion8)
+        if (change.NeededVersion > 0)
         {
-            await RequireVersionAsync(first).ConfigureAwait(false);
+            await RequireVersionAsync(first, change.NeededVersion).ConfigureAwait(false);
         }
         ReplicaInfo? moving = MemberChain.Moved(config, config.Then([change])).FirstOrDefault();
         long start = Stopwatch.GetTimestamp();
@@ -150,27 +149,26 @@ public static class MembershipClient
     /// Replicas ignore a change that their version lacks. They switch within seconds when all of them run a build that
     /// has it, as in a new cluster; that is waited for, and so is a replica that does not answer in time.
     /// </summary>
-    private static async Task RequireVersionAsync(MemberSurvey survey)
+    private static async Task RequireVersionAsync(MemberSurvey survey, int needed)
     {
-        const int Needed = ProtocolFeatures.ExtendedChanges;
         var builds = new BuildReport?[survey.Members.N];
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(PollInterval).ConfigureAwait(false))
         {
             builds = [.. (await MonitorClient.AskBuildsAsync(survey.Members, AnswerTimeout).ConfigureAwait(false))
                 .Zip(builds, (now, before) => now ?? before)];
-            if (survey.Answered.Count(id => builds[id.Value] is null or { InForce: < Needed }) <= survey.Members.F)
+            if (survey.Answered.Count(id => (builds[id.Value]?.InForce ?? 0) < needed) <= survey.Members.F)
             {
                 return;
             }
             // A replica that has not answered may only be slow.
-            bool isEarlier = builds.Count(build => build?.InForce < Needed) > survey.Members.F;
-            if ((isEarlier && builds.Any(build => build?.Speaks < Needed))
+            bool isEarlier = builds.Count(build => build?.InForce < needed) > survey.Members.F;
+            if ((isEarlier && builds.Any(build => build?.Speaks < needed))
                 || Stopwatch.GetElapsedTime(start) > SwitchTimeout)
             {
                 throw MembershipException.For(new Refusal(RefusalReason.NeedsVersion, isEarlier
-                    ? $"this change needs protocol version {Needed}, to which the replicas switch when all of them run "
+                    ? $"this change needs protocol version {needed}, to which the replicas switch when all of them run "
                         + "this release: see bfs status"
-                    : $"too few replicas report protocol version {Needed}, which this change needs. They are "
+                    : $"too few replicas report protocol version {needed}, which this change needs. They are "
                         + "overloaded, or run an earlier release: see bfs status"));
             }
         }

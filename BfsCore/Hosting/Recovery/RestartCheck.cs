@@ -19,7 +19,8 @@ namespace BfsCore.Hosting.Recovery;
 internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, ClusterConfig founded, bool readsKey)
 {
     /// <summary>Replicas may differ in these.</summary>
-    private static readonly string[] s_localFields = ["watchdogSeconds", "recoveryAlarmSeconds", "scrubPagesPerSecond"];
+    private static readonly string[] s_localFields =
+        ["watchdogSeconds", "recoveryAlarmSeconds", "scrubPagesPerSecond", "scrubHours", "transferMegabytesPerSecond"];
 
     /// <summary>The configuration that the replica runs with, plus the membership changes seen since.</summary>
     private ClusterConfig _running = founded;

@@ -106,6 +106,8 @@ public sealed partial record ClusterConfig
     /// <summary>RFC 1035.</summary>
     private const int MaxHostLength = 253;
 
+    internal const int DefaultScrubHours = 168;
+
     private const int FirstCrashOnlyVersion = 8;
 
     public required IReadOnlyList<ReplicaInfo> Replicas { get; init; }
@@ -223,6 +225,12 @@ public sealed partial record ClusterConfig
     /// Pages of the state compared with their digests in the background, per second (§5.3.3); 0 for none.
     /// </summary>
     public int ScrubPagesPerSecond { get; init; } = 800;
+
+    /// <summary>The period within which scrubbing covers the whole state, hours.</summary>
+    public int ScrubHours { get; init; } = DefaultScrubHours;
+
+    /// <summary>The most that a replica fetches in a state transfer, in 10^6 bytes per second; 0: no limit.</summary>
+    public int TransferMegabytesPerSecond { get; init; }
 
     /// <summary>
     /// T_k: the interval at which replicas and clients choose new session keys (§4.3.1), milliseconds; 0: only at
@@ -414,6 +422,14 @@ public sealed partial record ClusterConfig
         if (ScrubPagesPerSecond is < 0 or > 1_000_000)
         {
             return "scrubPagesPerSecond must be from 0 to 1000000";
+        }
+        if (ScrubHours is < 1 or > 100_000)
+        {
+            return "scrubHours must be from 1 to 100000";
+        }
+        if (TransferMegabytesPerSecond is < 0 or > 1_000_000)
+        {
+            return "transferMegabytesPerSecond must be from 0 to 1000000; 0 means no limit";
         }
         if (KeyRefreshMillis is not 0 and < 100)
         {

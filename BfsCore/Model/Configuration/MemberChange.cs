@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using BfsCore.Crypto;
+using BfsCore.Replication;
 
 namespace BfsCore;
 
@@ -87,7 +88,19 @@ public sealed record MemberChange
     /// <summary>Whether it has the extended encoding of version 8.</summary>
     internal bool IsExtended => Kind != ChangeKind.Member || !Cluster.IsZero;
 
-    internal bool NeedsVersion8 => IsExtended || AllowedGids.Count > 0;
+    /// <summary>Replicas ignore it in an earlier protocol version, as the builds of that version do.</summary>
+    internal int NeededVersion
+    {
+        get
+        {
+            int version = IsExtended || AllowedGids.Count > 0 ? ProtocolFeatures.ExtendedChanges : 0;
+            foreach (Setting setting in Settings)
+            {
+                version = Math.Max(version, TunableSettings.Find(setting.Name)?.Version ?? 0);
+            }
+            return version;
+        }
+    }
 
     /// <summary>Signs as a cluster's only administrator.</summary>
     public MemberChange SignedBy(ISigner administrator) => With([Sign(0, administrator)]);

@@ -1,11 +1,13 @@
 using System.Globalization;
+using BfsCore.Replication;
 
 namespace BfsCore;
 
 /// <summary>A field of the cluster file that an agreed change may set while the cluster runs.</summary>
 /// <param name="Min">The lowest value of a change, apart from zero if that turns the feature off.</param>
+/// <param name="Version">The first protocol version in which a change may set it.</param>
 internal sealed record TunableSetting(string Name, int Min, int Max, bool ZeroIsOff, Func<ClusterConfig, int> Get,
-    Func<ClusterConfig, int, ClusterConfig> With)
+    Func<ClusterConfig, int, ClusterConfig> With, int Version = ProtocolFeatures.ExtendedChanges)
 {
     public string Range => $"{(ZeroIsOff ? "0, or " : "")}{Min} to {Max}";
 
@@ -38,6 +40,11 @@ internal static class TunableSettings
             c => c.MaxClockSkewMillis, (c, value) => c with { MaxClockSkewMillis = value }),
         new("scrubPagesPerSecond", 1, 100_000, ZeroIsOff: true,
             c => c.ScrubPagesPerSecond, (c, value) => c with { ScrubPagesPerSecond = value }),
+        new("scrubHours", 1, 366 * 24, ZeroIsOff: false,
+            c => c.ScrubHours, (c, value) => c with { ScrubHours = value }, ProtocolFeatures.BackgroundSettings),
+        new("transferMegabytesPerSecond", 1, 100_000, ZeroIsOff: true,
+            c => c.TransferMegabytesPerSecond, (c, value) => c with { TransferMegabytesPerSecond = value },
+            ProtocolFeatures.BackgroundSettings),
         new("windowSize", 1, 1_024, ZeroIsOff: false,
             c => c.WindowSize, (c, value) => c with { WindowSize = value }),
         new("digestReplyThresholdBytes", 0, 65_536, ZeroIsOff: false,

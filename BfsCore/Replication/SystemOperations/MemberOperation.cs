@@ -262,7 +262,7 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     private bool IsNext(MemberChange change) =>
         machine.IsReady && machine.Replies.Members is var state && change.Number == state.Number + 1
         && change.Previous == state.Digest && change.FirstProblem(members.InForce) is null
-        && (!change.NeedsVersion8 || machine.Replies.Version >= ProtocolFeatures.ExtendedChanges);
+        && machine.Replies.Version >= change.NeededVersion;
 
     /// <summary>By this replica's estimate of the time at which it would execute.</summary>
     private bool HasExpired(MemberChange change) =>

@@ -87,7 +87,7 @@ public sealed class ChangeEncodingTests
         Assert.True(MemberChange.TryRead(members.Sign(proposal, Ann).Bytes.Span, Key(Ann), out _));
 
         members = members.Make(ChangeOf.Administrators(Board(1, Ann)), Ann);
-        Assert.True(members.Sign(Revocation(), Ann).NeedsVersion8);
+        Assert.Equal(8, members.Sign(Revocation(), Ann).NeededVersion);
     }
 
     [Fact]

@@ -18,6 +18,7 @@ public sealed class SettingsInputTests
     [InlineData("WATCHDOG-seconds = 1.5 h key_refresh_millis=5s", "watchdogSeconds=5400 keyRefreshMillis=5000")]
     [InlineData("keyRefreshMillis 15,000", "keyRefreshMillis=15000")]
     [InlineData("scrubPagesPerSecond Off", "scrubPagesPerSecond=0")]
+    [InlineData("scrubHours 2w transferMegabytesPerSecond=50", "scrubHours=336 transferMegabytesPerSecond=50")]
     public void Settings_are_read_as_typed_or_pasted(string typed, string read) =>
         Assert.Equal(read, string.Join(' ', Parse(typed).Select(setting => $"{setting.Name}={setting.Value}")));
 

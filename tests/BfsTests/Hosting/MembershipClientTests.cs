@@ -282,6 +282,8 @@ public sealed class MembershipClientTests : IDisposable
 
         Assert.Equal(RefusalReason.TooFewSignatures, await RefusalOf(settings.With([])));
         Assert.Equal(RefusalReason.NeedsVersion, await RefusalOf(settings, version: 7));
+        Assert.Equal(RefusalReason.NeedsVersion,
+            await RefusalOf(Next(invited, ChangeOf.Settings([new("scrubHours", "24")])).Changes[^1], version: 8));
         Assert.Equal(RefusalReason.Expired,
             await RefusalOf(Next(invited, invitation with { ExpiresNanos = 1 }).Changes[^1]));
         Assert.Equal(RefusalReason.Outdated, await RefusalOf(Acceptance(TestChain.Joiner), rival: settings));

@@ -144,6 +144,16 @@ public sealed class SettingsTests : IDisposable
         _a.Work(1);
     }
 
+    [Theory]
+    [InlineData(8, 0)]
+    [InlineData(9, 50)]
+    public void A_setting_changes_only_in_a_version_whose_builds_all_know_it(int version, int inForce)
+    {
+        using var a = new AdministeredCluster(speaks: version);
+        a.Make(ChangeOf.Settings([new Setting("transferMegabytesPerSecond", "50")]).ProposedTo(a.Founding));
+        Assert.All(a.Replicas, replica => Assert.Equal(inForce, replica.MembersInForce.TransferMegabytesPerSecond));
+    }
+
     [Fact]
     public void The_cluster_file_allows_every_value_that_a_change_may_set()
     {

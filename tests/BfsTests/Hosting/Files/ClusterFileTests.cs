@@ -192,6 +192,8 @@ public sealed class ClusterFileTests : IDisposable
                 ViewChangeTimeoutMillis = 99,
                 ViewRotationCheckpoints = 7,
                 ScrubPagesPerSecond = 11,
+                ScrubHours = 15,
+                TransferMegabytesPerSecond = 16,
                 KeyRefreshMillis = 12_000,
                 WatchdogSeconds = 13,
                 RecoveryAlarmSeconds = 14,
@@ -203,6 +205,13 @@ public sealed class ClusterFileTests : IDisposable
             Replicas = read.Replicas,
             Clients = read.Clients
         }, read);
+    }
+
+    [Fact]
+    public void Settings_that_earlier_releases_lack_are_not_written_at_their_defaults()
+    {
+        ClusterFounder.Create(_directory, new ClusterPlan());
+        Assert.DoesNotMatch("scrubHours|transferMegabytesPerSecond", File.ReadAllText(_directory.ClusterFile));
     }
 
     [Fact]

@@ -37,4 +37,7 @@ internal static class ProtocolFeatures
 
     /// <summary>A primary that has not heard a vote of every backup makes proposals that it can revoke.</summary>
     public const int RevocableProposals = 9;
+
+    /// <summary>A change may set scrubHours and transferMegabytesPerSecond.</summary>
+    public const int BackgroundSettings = 9;
 }
