@@ -18,6 +18,8 @@ tests:
       - {series: 'bfs_health_check{check="clocks",job="bfs",instance="a"}', values: 0x30}
       - {series: 'bfs_health_check{check="recovery",job="bfs",instance="a"}', values: 0x30}
       - {series: 'bfs_health_check{check="versions",job="bfs",instance="a"}', values: 0x30}
+      - {series: 'bfs_health_check{check="scrubbing",job="bfs",instance="a"}', values: 0x30}
+      - {series: 'bfs_replica_unsaved_seconds{replica="2",job="bfs",instance="a"}', values: 0x30}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 30m, exp_samples: []}
 
@@ -299,6 +301,54 @@ tests:
               summary: The replicas speak different protocol versions.
               remedy: Finish the upgrade, one replica at a time.
       - {alertname: BfsMixedVersions, eval_time: 66m}
+
+  - name: BfsStateNotSaved
+    interval: 1m
+    input_series:
+      - series: 'bfs_replica_unsaved_seconds{replica="2",job="bfs",instance="a"}'
+        values: 0 5 90x3 0x2
+    alert_rule_test:
+      - {alertname: BfsStateNotSaved, eval_time: 2m}
+      - alertname: BfsStateNotSaved
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bfs, instance: a, replica: "2"}
+            exp_annotations:
+              summary: Replica 2 cannot save its state, and counts as failed.
+              remedy: Read its replica.log, and make room on its disk or repair it.
+      - {alertname: BfsStateNotSaved, eval_time: 7m}
+
+  - name: BfsTransferStalled
+    interval: 1m
+    input_series:
+      - series: 'bfs_replica_transfer_stalled_seconds{replica="2",job="bfs",instance="a"}'
+        values: 0 90 700x3 0x2
+    alert_rule_test:
+      - {alertname: BfsTransferStalled, eval_time: 2m}
+      - alertname: BfsTransferStalled
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bfs, instance: a, replica: "2"}
+            exp_annotations:
+              summary: The state transfer of replica 2 makes no progress.
+              remedy: Read its replica.log, and run bfs doctor on its machine.
+      - {alertname: BfsTransferStalled, eval_time: 7m}
+
+  - name: BfsScrubbingOverdue
+    interval: 1m
+    input_series:
+      - series: 'bfs_health_check{check="scrubbing",job="bfs",instance="a"}'
+        values: 0 0 1x12 0x2
+    alert_rule_test:
+      - {alertname: BfsScrubbingOverdue, eval_time: 11m}
+      - alertname: BfsScrubbingOverdue
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bfs, instance: a, check: scrubbing}
+            exp_annotations:
+              summary: A scrubbing pass is overdue, so damage to unread data could go unnoticed.
+              remedy: Run bfs status --check, and test the disk of the replica that it names.
+      - {alertname: BfsScrubbingOverdue, eval_time: 16m}
 
   - name: BfsPagesDamaged
     interval: 1m

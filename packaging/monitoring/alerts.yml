@@ -123,6 +123,30 @@ groups:
           summary: The replicas speak different protocol versions.
           remedy: Finish the upgrade, one replica at a time.
 
+      - alert: BfsStateNotSaved
+        expr: bfs_replica_unsaved_seconds > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica {{ $labels.replica }} cannot save its state, and counts as failed.
+          remedy: Read its replica.log, and make room on its disk or repair it.
+
+      - alert: BfsTransferStalled
+        expr: bfs_replica_transfer_stalled_seconds > 600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The state transfer of replica {{ $labels.replica }} makes no progress.
+          remedy: Read its replica.log, and run bfs doctor on its machine.
+
+      - alert: BfsScrubbingOverdue
+        expr: bfs_health_check{check="scrubbing"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A scrubbing pass is overdue, so damage to unread data could go unnoticed.
+          remedy: Run bfs status --check, and test the disk of the replica that it names.
+
       - alert: BfsPagesDamaged
         expr: increase(bfs_replica_pages_damaged_total[1h]) > 0
         labels: {severity: warning}

@@ -7,6 +7,7 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Statistics;
 using BfsCore;
+using BfsCore.Hosting;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Activity;
@@ -34,7 +35,8 @@ internal static class TopCommand
             DefaultValueFactory = _ => "1",
         };
         var command = new Command("top", "Show what a mount on this machine is doing: operations, bytes, latency, "
-            + "cache hits, and which calls wait for what. Works while the drive hangs. Ctrl-C ends it.")
+            + "cache hits, which calls wait for what, and the replicas' state transfers and scrubbing. Works while "
+            + "the drive hangs. Ctrl-C ends it.")
         {
             path, Cli.ClusterOption(), json, count, interval,
         }.WithExamples($"""
@@ -108,13 +110,14 @@ internal static class TopCommand
         RelaySnapshot last = Ask(relay) ?? throw new CommandException(
             $"the relay of {relay.MountPoint} (process {relay.Pid}) gives no statistics. Relays of earlier releases "
             + "have none: unmount the drive, and mount it again");
+        var replicas = new ReplicaWork(ClusterFile.Read(relay.Directory.ClusterFile));
         while (!stop.WaitHandle.WaitOne(period))
         {
             if (Ask(relay) is not { } next || next.Pid != last.Pid)
             {
                 throw new CommandException($"the relay of {relay.MountPoint} has ended");
             }
-            yield return TopSample.Between(last, next, DateTimeOffset.Now);
+            yield return TopSample.Between(last, next, DateTimeOffset.Now) with { ReplicaWork = replicas.Latest() };
             last = next;
         }
     }

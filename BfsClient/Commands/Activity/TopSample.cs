@@ -13,6 +13,9 @@ internal sealed record TopSample(DateTimeOffset Time, string MountPoint, int Cli
     bool HasDelegation, OperationRates Total, IReadOnlyList<OperationRates> Operations, int WaitingCalls,
     IReadOnlyList<WaitingCall> Waiting, IReadOnlyList<string> Misbehavior)
 {
+    /// <summary>Sentences on the replicas' state transfers and scrubbing.</summary>
+    public IReadOnlyList<string> ReplicaWork { get; init; } = [];
+
     public static TopSample Between(RelaySnapshot before, RelaySnapshot now, DateTimeOffset time)
     {
         double seconds = Math.Max(1, now.UptimeMicros - before.UptimeMicros) / 1e6;

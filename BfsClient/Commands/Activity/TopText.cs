@@ -25,6 +25,7 @@ internal static class TopText
             .. sample.WaitingCalls > MaxWaitingShown ? [$"and {sample.WaitingCalls - MaxWaitingShown} more"]
                 : Array.Empty<string>(),
             .. sample.Misbehavior.Select(line => $"[red]{UserText.Markup(line)}; see bfs status[/]"),
+            .. sample.ReplicaWork.Select(UserText.Markup),
         ];
         return new Rows(lines.Select(line => new Markup(line)).Append<IRenderable>(Table(sample)));
     }

@@ -78,11 +78,12 @@ internal static class ClusterCommands
                 + "state among all that run (docs/operate/operating.md)"
         };
         LogLevelOption logLevel = new();
+        var wait = WaitOption.AfterStart();
         Option<bool> forMount = new("--for-mount") { Hidden = true };
         var command =
             new Command("start", "Start this machine's replicas in the background, and wait until they answer.")
         {
-            Cli.ClusterOption(), keepGoing, foreground, vote, logLevel, forMount,
+            Cli.ClusterOption(), keepGoing, foreground, vote, wait, logLevel, forMount,
         }.WithExamples("""
             bfs cluster start
             bfs cluster start --cluster /srv/bfs --log-level debug
@@ -93,6 +94,10 @@ internal static class ClusterCommands
             if (result.GetValue(vote) && result.GetValue(foreground))
             {
                 result.AddError("--vote and --foreground cannot be combined");
+            }
+            if (result.GetResult(wait) is not null && result.GetValue(foreground))
+            {
+                result.AddError("--wait and --foreground cannot be combined");
             }
         });
         command.SetAction(parsed =>
@@ -117,14 +122,23 @@ internal static class ClusterCommands
             {
                 Output.Warn("replicas that run already keep their log level; to change it, stop and start them");
             }
-            return parsed.GetValue(foreground) ? Keep(directory, processes)
-                : Start(directory, processes, parsed.GetValue(keepGoing), parsed.GetValue(forMount),
-                    parsed.GetValue(vote));
+            if (parsed.GetValue(foreground))
+            {
+                Keep(directory, processes);
+                return;
+            }
+            Start(directory, processes, parsed.GetValue(keepGoing), parsed.GetValue(forMount), parsed.GetValue(vote));
+            // A mount needs only a quorum.
+            if (!parsed.GetValue(forMount))
+            {
+                CatchUp.AfterStart(config, [.. processes.Local.Where(id => processes.PidOf(id) is not null)],
+                    wait.In(parsed));
+            }
         });
         return command;
     }
 
-    private static int Keep(ClusterDirectory directory, ReplicaProcesses processes)
+    private static void Keep(ClusterDirectory directory, ReplicaProcesses processes)
     {
         StartedForMount.Clear(directory);
         new ReplicaSupervisor(directory, processes).Run(() =>
@@ -133,10 +147,9 @@ internal static class ClusterCommands
             processes.ReportBlank(Output.Warn);
             Systemd.NotifyReady();
         });
-        return 0;
     }
 
-    private static int Start(ClusterDirectory directory, ReplicaProcesses processes, bool keepGoing, bool forMount,
+    private static void Start(ClusterDirectory directory, ReplicaProcesses processes, bool keepGoing, bool forMount,
         bool vote)
     {
         int running = Running();
@@ -151,8 +164,13 @@ internal static class ClusterCommands
         if (started.Count == 0)
         {
             // Another command may have started them meanwhile.
-            return Running() == processes.Local.Count
-                ? AllRun() : throw new CommandException("no other replica could be started");
+            if (Running() < processes.Local.Count)
+            {
+                throw new CommandException("no other replica could be started");
+            }
+            Output.Say(processes.Local.Count == 1 ? "this machine's replica runs already"
+                : $"all {processes.Local.Count} replicas of this machine run already");
+            return;
         }
         if (running == 0)
         {
@@ -163,16 +181,8 @@ internal static class ClusterCommands
         {
             processes.ReportBlank(Output.Warn);
         }
-        return 0;
 
         int Running() => processes.Local.Count(id => processes.PidOf(id) is not null);
-
-        int AllRun()
-        {
-            Output.Say(processes.Local.Count == 1 ? "this machine's replica runs already"
-                : $"all {processes.Local.Count} replicas of this machine run already");
-            return 0;
-        }
     }
 
     private static Command Stop()

@@ -86,7 +86,7 @@ internal static class DoctorCommand
             yield return id < config.N && finding.Condition == Condition.Attention && status.IsRecoveringOnTime(id)
                 ? Finding.Well(finding.Check, "is being recovered") : finding;
         }
-        foreach (HealthCheck check in status.Checks)
+        foreach (HealthCheck check in status.Checks.Where(check => !check.IsUnknown))
         {
             yield return new Finding(check.Name, (Condition)check.Level, check.Cause, check.Remedy);
         }

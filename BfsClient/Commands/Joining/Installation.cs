@@ -142,6 +142,7 @@ internal sealed class Installation(ClusterDirectory directory)
                 // The welcome ends with this machine's own change, and the retirement may follow it.
                 new OperatorSeat(CurrentMembers.Fetch(directory, members), principal).Report();
             }
+            CatchUp.Follow(members, [principal]);
         }
     }
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -32,6 +33,9 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
     public bool HasStopped => Ids.Count(MayVote) < members.Quorum
         && Ids.Count(i => answers[i]?.LastCommitted > earlier[i]?.LastCommitted) < members.WeakQuorum;
 
+    /// <summary>By replica; null if it sent none.</summary>
+    public IReadOnlyList<ReplicaFigures?> Figures { get; init; } = new ReplicaFigures?[members.N];
+
     private IEnumerable<int> Ids => Enumerable.Range(0, members.N);
 
     /// <summary>A batch that at least one correct replica had committed at the first sample.</summary>
@@ -42,7 +46,7 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
     public static QuorumCheck Ask(ClusterConfig members, ReplicaId spared) => Busy.While("asking the replicas", () =>
     {
         MonitorAnswer?[] first = Sample(AnswerTimeout);
-        var check = new QuorumCheck(members, first, first);
+        var check = new QuorumCheck(members, first, first) { Figures = FiguresOf(first) };
         for (var watch = Stopwatch.StartNew(); check.Without(spared) is not null && watch.Elapsed < SettleTime;)
         {
             // An idle drive that works then commits a batch, whichever replica claims not to vote.
@@ -51,7 +55,7 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
             bool hasProbed = watch.Elapsed >= ProbeTime;
             MonitorAnswer?[] next = Sample(RetryTimeout);
             first = [.. first.Zip(next, (before, now) => before ?? now)];
-            check = new QuorumCheck(members, first, next);
+            check = new QuorumCheck(members, first, next) { Figures = FiguresOf(next) };
             bool isNeeded = next[spared.Value] is not null && next.Count(a => a is not null) == members.Quorum;
             if (check.HasStopped ? hasProbed : isNeeded)
             {
@@ -62,6 +66,9 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
 
         MonitorAnswer?[] Sample(TimeSpan timeout) =>
             MonitorClient.AskAllAsync(members, timeout).GetAwaiter().GetResult();
+
+        ReplicaFigures?[] FiguresOf(MonitorAnswer?[] sample) =>
+            StatusSample.AskFiguresAsync(members, sample).GetAwaiter().GetResult();
     });
 
     /// <summary>Why the drive would not work without a replica, and what to do; null if it would.</summary>
@@ -109,6 +116,7 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
         { Activity: ReplicaActivity.Diverged } => "is repairing its state",
         { Activity: not ReplicaActivity.Active } or { IsBlank: true } => "does not vote yet",
         { } answer when answer.LastExecuted < Committed => "is behind",
+        _ when SaveStatus.Of(Figures[id]) is { HoldsCheckpointsBack: true } save => save.Text,
         _ => null,
     };
 

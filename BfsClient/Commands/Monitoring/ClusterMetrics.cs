@@ -31,7 +31,7 @@ internal static class ClusterMetrics
         MetricFamily checks = metrics.Gauge("bfs_health_check", "0: ok, 1: warning, 2: critical.", "check");
         foreach (HealthCheck check in status.Checks)
         {
-            checks.Add((int)check.Level, check.Name);
+            checks.Add(check.IsUnknown ? null : (int)check.Level, check.Name);
         }
         metrics.Gauge("bfs_replicas", "Replicas of the cluster.").Add(status.Config.N);
         metrics.Gauge("bfs_faults_tolerated", "Further failures that the drive survives.").Add(status.FaultsTolerated);

@@ -11,6 +11,7 @@ internal static class PerReplicaMetrics
     public static void Add(Exposition metrics, MonitoringSample sample)
     {
         AddStatus(metrics, sample.Status);
+        AddBackgroundWork(metrics, sample.Status);
         AddLatencies(metrics, sample.Latencies);
         AddLinks(metrics, sample.Status.Links);
     }
@@ -49,6 +50,35 @@ internal static class PerReplicaMetrics
             foreach (MonitorAnswer answer in status.Answers.OfType<MonitorAnswer>())
             {
                 family.Add(value(answer), answer.Id);
+            }
+        }
+    }
+
+    private static void AddBackgroundWork(Exposition metrics, ClusterStatus status)
+    {
+        Gauge("transfer_fetched_bytes", "What its state transfer has fetched.", id => status.TransferOf(id)?.Bytes);
+        Gauge("transfer_remaining_bytes", "An estimate of the rest.", id => status.TransferOf(id)?.BytesLeft);
+        Gauge("transfer_bytes_per_second", "The rate of its state transfer.",
+            id => status.TransferOf(id)?.BytesPerSecond);
+        Gauge("transfer_remaining_seconds", "How long the rest takes at that rate.",
+            id => status.TransferOf(id)?.MicrosLeft / 1e6);
+        Gauge("transfer_stalled_seconds", "Time since its state transfer last advanced.",
+            id => status.TransferOf(id)?.StalledMicros / 1e6);
+        Gauge("unsaved_seconds", "For how long its saves have failed, or a fetched state has waited for one.",
+            id => status.SaveOf(id)?.UnsavedMicros / 1e6);
+        Gauge("scrub_progress_ratio", "How far its current scrubbing pass is.",
+            id => status.ScrubOf(id)?.Percent / 100.0);
+        Gauge("scrub_age_seconds", "Time since it last completed a scrubbing pass.",
+            id => status.ScrubOf(id)?.LastEndedAgoMicros / 1e6);
+        Gauge("scrub_window_seconds", "Time since that pass began: each page has been checked or written since.",
+            id => status.ScrubOf(id)?.LastBeganAgoMicros / 1e6);
+
+        void Gauge(string name, string help, Func<int, double?> value)
+        {
+            MetricFamily family = metrics.Gauge("bfs_replica_" + name, help, "replica");
+            foreach (int id in status.Answering)
+            {
+                family.Add(value(id), id);
             }
         }
     }

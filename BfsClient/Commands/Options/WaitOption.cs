@@ -15,6 +15,13 @@ internal sealed class WaitOption : Option<TimeSpan>
         CustomParser = Parse;
     }
 
+    /// <summary>For the commands that start replicas.</summary>
+    public static WaitOption AfterStart() => new("Also wait for what is started to catch up; exit with 1 after so "
+        + "long without progress. With 0, never wait; by default, follow a state transfer only at a terminal");
+
+    /// <returns>Null if the option was not given.</returns>
+    public TimeSpan? In(ParseResult parsed) => parsed.GetResult(this) is null ? null : parsed.GetValue(this);
+
     private static TimeSpan Parse(ArgumentResult result)
     {
         string text = result.Tokens[^1].Value;

@@ -33,17 +33,21 @@ internal static class ReplicaCommands
                 + "waits after several machines lost their disks (docs/operate/operating.md)",
         };
         LogLevelOption logLevel = new();
+        var wait = WaitOption.AfterStart();
         Command command = new Command("start", "Start one of this machine's replicas in the background, and wait until "
             + "it answers. It continues from its saved state and fetches what it missed. After a lost disk it starts "
-            + "blank and fetches everything.")
+            + "blank and fetches everything. Ctrl-C leaves that transfer running.")
         {
-            Cli.ReplicaArgument(), Cli.ClusterOption(), vote, logLevel,
-        }.WithExamples("bfs replica start 2");
+            Cli.ReplicaArgument(), Cli.ClusterOption(), vote, wait, logLevel,
+        }.WithExamples("""
+            bfs replica start 2
+            bfs replica start 2 --wait 10m
+            """);
         command.SetAction(parsed =>
         {
             (ClusterDirectory directory, ClusterConfig config, ReplicaId id) = Cli.Replica(parsed);
             logLevel.Export(parsed);
-            Start(directory, config, id, parsed.GetValue(vote));
+            Start(directory, config, id, parsed.GetValue(vote), wait.In(parsed));
         });
         return command;
     }
@@ -98,7 +102,7 @@ internal static class ReplicaCommands
         return command;
     }
 
-    private static void Start(ClusterDirectory directory, ClusterConfig known, ReplicaId id, bool vote)
+    private static void Start(ClusterDirectory directory, ClusterConfig known, ReplicaId id, bool vote, TimeSpan? wait)
     {
         // After a lost disk members/ may be missing, and the replica's key may be a later one.
         ClusterConfig members = CurrentMembers.Fetch(directory, known);
@@ -122,6 +126,7 @@ internal static class ReplicaCommands
                 processes.ReportBlank(Output.Say);
             }
         }
+        CatchUp.AfterStart(members, [id], wait);
     }
 
     private static void Stop(ParseResult parsed, Caution caution)

@@ -32,6 +32,9 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>By replica; null if it sent no report, as earlier versions do not.</summary>
     public IReadOnlyList<HealthReport?> Reports { get; init; } = new HealthReport?[Config.N];
 
+    /// <summary>By replica; null if it sent none, as earlier versions do not.</summary>
+    public IReadOnlyList<ReplicaFigures?> Figures { get; init; } = new ReplicaFigures?[Config.N];
+
     public MisbehaviorReport Misbehavior { get; init; } = MisbehaviorReport.None(Config);
 
     /// <summary>Null if the replicas were not watched; then the checks go by <see cref="Answers"/> alone.</summary>
@@ -46,7 +49,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         AvailabilityChecks.Quorum(this), AvailabilityChecks.Execution(this), ReplicaChecks.Replicas(this),
         AvailabilityChecks.Tolerance(this), ReplicaChecks.Misbehavior(this), SpaceChecks.Space(this),
         SpaceChecks.Inodes(this), SpaceChecks.Disks(this), ReplicaChecks.Clocks(this), ReplicaChecks.Recovery(this),
-        ReplicaChecks.Versions(this),
+        ReplicaChecks.Versions(this), ScrubCheck.Of(this),
     ];
 
     /// <summary>According to the replicas that are up to date; null if no correct one is sure to report it.</summary>
@@ -131,6 +134,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
             Progress = progress,
             Answers = [.. Answers.Select((answer, i) => IsOutdated(i) ? last.Answers[i] : answer)],
             Reports = [.. Reports.Select((report, i) => last.Reports[i] ?? report)],
+            Figures = [.. Figures.Select((figures, i) => last.Figures[i] ?? figures)],
         };
     }
 
@@ -162,19 +166,22 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         {
             _ when OtherReplicas.IsRecovering(answer) => $"recovering: {Phase(answer.Recovery.Phase)}",
             _ when this.IsRestored(answer.Id) => "behind: restored from an old copy",
-            ReplicaActivity.Fetching => $"fetching checkpoint {answer.TransferTarget}: {Transfer(answer)}",
+            ReplicaActivity.Fetching => $"fetching checkpoint {answer.TransferTarget}"
+                + (this.TransferOf(answer.Id) is { } transfer ? $": {transfer.Text}" : ""),
             ReplicaActivity.Diverged => "diverged: repairs its state",
             ReplicaActivity.Silent when answer.IsBlank => "blank: does not vote yet",
             ReplicaActivity.Silent => "may have forgotten votes: does not vote yet",
             _ when answer.ViewChanging => $"in a view change to view {answer.View}",
             _ when (Progress is null ? IsBehind(answer) : !IsInService(answer.Id)) => "behind",
+            _ when this.SaveOf(answer.Id) is { IsOverdue: true } save => $"unsaved: {save.Text}",
             _ when cut.Length > 0 => $"cut off from {cut} by a test",
             _ => "active" + (IsPrimary(new ReplicaId(answer.Id)) ? ", primary" : "") + (missing.Length > 0
                 ? $", does not hear {missing}" : ""),
         };
     }
 
-    private bool IsBehind(MonitorAnswer answer) => answer.LastExecuted < Reached(a => a.StableCheckpoint, Liars);
+    /// <summary>It has not executed up to a checkpoint that is stable at a correct replica.</summary>
+    public bool IsBehind(MonitorAnswer answer) => answer.LastExecuted < Reached(a => a.StableCheckpoint, Liars);
 
     private static string Phase(RecoveryPhase phase) => phase switch
     {
@@ -185,18 +192,6 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
 
     private string Names(ulong replicas) =>
         string.Join(", ", Enumerable.Range(0, Config.N).Where(i => (replicas >> i & 1) != 0));
-
-    /// <summary>The progress of a state transfer in percent; null while its size is unknown.</summary>
-    public static int? TransferPercent(MonitorAnswer answer) =>
-        answer.TransferUnknown == 0 && answer.TransferPages + answer.TransferMissing > 0
-            ? (int)(answer.TransferPages * 100 / (answer.TransferPages + answer.TransferMissing))
-            : null;
-
-    private static string Transfer(MonitorAnswer answer)
-    {
-        string counts = $"{answer.TransferPages} pages here, {answer.TransferMissing} known to be missing";
-        return TransferPercent(answer) is { } percent ? $"{counts} ({percent} %)" : counts;
-    }
 
     /// <summary>A replica's last view change in a sentence; null when it has seen none since its start.</summary>
     public static string? LastViewChange(MonitorAnswer answer)

@@ -22,4 +22,7 @@ internal sealed class Findings(string name)
     public HealthCheck Or(string passed) => _found.Count == 0 ? new HealthCheck(name, HealthLevel.Ok, passed)
         : new HealthCheck(name, _found.Max(f => f.Level), string.Join("; ", _found.Select(f => f.Cause)),
             string.Join("; ", _found.Select(f => f.Remedy).Distinct()));
+
+    /// <summary>All findings as one result, or why the check cannot pass.</summary>
+    public HealthCheck OrUnknown(string why) => Or(why) with { IsUnknown = _found.Count == 0 };
 }

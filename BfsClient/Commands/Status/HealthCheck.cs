@@ -18,8 +18,11 @@ internal enum HealthLevel
 /// <param name="Remedy">What to do; null if the check passes.</param>
 internal sealed record HealthCheck(string Name, HealthLevel Level, string Cause, string? Remedy = null)
 {
-    /// <summary>"ok", "warning" or "critical".</summary>
-    public string LevelName => Level.ToString().ToLowerInvariant();
+    /// <summary>It found nothing wrong, but cannot vouch for all replicas. That changes no exit code.</summary>
+    public bool IsUnknown { get; init; }
+
+    /// <summary>"ok", "unknown", "warning" or "critical".</summary>
+    public string LevelName => IsUnknown ? "unknown" : Level.ToString().ToLowerInvariant();
 }
 
 /// <summary>The checks' names. Scripts, metrics and alert rules refer to them, so they never change.</summary>
@@ -36,8 +39,12 @@ internal static class CheckNames
     public const string Clocks = "clocks";
     public const string Recovery = "recovery";
     public const string Versions = "versions";
+    public const string Scrubbing = "scrubbing";
 
     /// <summary>In the order of <see cref="ClusterStatus.Checks"/>.</summary>
     public static IReadOnlyList<string> All { get; } =
-        [Quorum, Execution, Replicas, Tolerance, Misbehavior, Space, Inodes, Disks, Clocks, Recovery, Versions];
+    [
+        Quorum, Execution, Replicas, Tolerance, Misbehavior, Space, Inodes, Disks, Clocks, Recovery, Versions,
+        Scrubbing,
+    ];
 }

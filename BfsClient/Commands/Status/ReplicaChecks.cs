@@ -25,6 +25,14 @@ internal static class ReplicaChecks
             };
             found.Warn(cause, remedy);
         }
+        foreach (int id in all)
+        {
+            if (status.SaveOf(id) is { IsOverdue: true } save)
+            {
+                found.Warn($"replica {id} {save.Text}", $"on {status.Config.Replicas[id].Host}, read "
+                    + $"replica-{id}/replica.log, and make room on the disk or repair it");
+            }
+        }
         if (BrokenLinks(status, [.. all.Where(status.IsInService)]) is var (links, repair))
         {
             found.Warn(links, repair);
@@ -123,6 +131,9 @@ internal static class ReplicaChecks
                 $"replica {id} was restored from an old copy, and the others refuse its outdated keys",
                 $"on {host}, check the clock, run bfs replica stop {id}, move replica-{id}/ out of the cluster "
                 + $"directory, and run bfs replica start {id}"),
+            { Activity: ReplicaActivity.Fetching } when status.TransferOf(id) is { IsStalled: true } => (
+                $"replica {id} is {status.Activity(answer)}",
+                $"on {host}, read replica-{id}/replica.log and run bfs doctor"),
             { Activity: ReplicaActivity.Fetching } => ($"replica {id} is {status.Activity(answer)}", wait),
             { Activity: ReplicaActivity.Diverged } => ($"the state of replica {id} differs, and is being repaired",
                 $"test the memory and disk of {host}"),

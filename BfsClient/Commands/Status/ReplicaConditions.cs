@@ -8,7 +8,20 @@ internal static class ReplicaConditions
 {
     /// <summary>It counts towards the faults that the drive tolerates.</summary>
     public static bool IsDependable(this ClusterStatus status, int replica) =>
-        status.IsInService(replica) && !status.Misbehavior.Faulty.Contains(replica);
+        status.IsInService(replica) && !status.Misbehavior.Faulty.Contains(replica)
+        && status.SaveOf(replica) is not { IsOverdue: true };
+
+    /// <returns>Null if it fetches nothing, or does not answer.</returns>
+    public static TransferStatus? TransferOf(this ClusterStatus status, int replica) =>
+        TransferStatus.Of(status.Answers[replica], status.Figures[replica]);
+
+    /// <returns>Null if it does not say.</returns>
+    public static SaveStatus? SaveOf(this ClusterStatus status, int replica) =>
+        status.Answers[replica] is null ? null : SaveStatus.Of(status.Figures[replica]);
+
+    /// <returns>Null if it does not say.</returns>
+    public static ScrubStatus? ScrubOf(this ClusterStatus status, int replica) =>
+        status.Answers[replica] is null ? null : ScrubStatus.Of(status.Figures[replica]);
 
     public static bool IsRestored(this ClusterStatus status, int replica) =>
         ((status.Progress?.Restored & status.Progress?.Lagging) >> replica & 1) == 1;

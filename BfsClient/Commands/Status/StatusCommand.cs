@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
@@ -12,7 +11,6 @@ namespace BfsClient.Commands.Status;
 /// <summary>bfs status: queries every replica.</summary>
 internal static class StatusCommand
 {
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
 
     public static Command Create()
@@ -22,8 +20,8 @@ internal static class StatusCommand
         {
             Description = "Repeat every second until Ctrl-C; where the output is no terminal, as --json, a line each"
         };
-        WaitOption wait =
-            new("First wait until all replicas answer and have caught up; exit with 1 if that takes longer");
+        WaitOption wait = new("First wait until all replicas answer and have caught up, and show their state "
+            + "transfers; exit with 1 after so long without progress");
         Option<bool> check = new("--check")
         {
             Description = "For monitoring: one line, and the exit code 0 if all is well, 1 if the drive works but "
@@ -54,10 +52,11 @@ internal static class StatusCommand
                 Output.Say(UserText.Of(e.Message));
                 return ClusterStatus.DoesNotWork;
             }
-            if (parsed.GetValue(wait) is var limit && limit > TimeSpan.Zero && !CaughtUp(config, limit))
+            if (parsed.GetValue(wait) is var limit && limit > TimeSpan.Zero
+                && CatchUp.Await(config, [.. Enumerable.Range(0, config.N)], limit) is { } problem)
             {
                 Show(directory, config, parsed.GetValue(json));
-                throw new CommandException($"not all replicas have caught up in {limit.TotalSeconds} s");
+                throw new CommandException(problem);
             }
             if (parsed.GetValue(check))
             {
@@ -99,35 +98,6 @@ internal static class StatusCommand
             }
         }
         return status.HasQuorum ? 0 : 1;
-    }
-
-    /// <summary>
-    /// Waits until every replica takes part and has committed what a correct replica had committed at the start.
-    /// Waiting for equal numbers would never end under load, as the answers are not simultaneous.
-    /// </summary>
-    private static bool CaughtUp(ClusterConfig config, TimeSpan timeout)
-    {
-        var watch = Stopwatch.StartNew();
-        long? target = null;
-        while (true)
-        {
-            ClusterStatus status = StatusSample.Ask(config, StatusSample.Timeout);
-            if (status.HasQuorum)
-            {
-                target ??= status.CommittedByCorrect;
-            }
-            if (target is { } committed
-                && status.Answers.All(a => a is { } known && ClusterStatus.TakesPart(known)
-                && known.LastCommitted >= committed))
-            {
-                return true;
-            }
-            if (watch.Elapsed > timeout)
-            {
-                return false;
-            }
-            Thread.Sleep(PollInterval);
-        }
     }
 
     private static int Watch(ClusterDirectory directory, ClusterConfig config, bool json)

@@ -42,10 +42,11 @@ internal static class StatusJson
             Is: answer is { } known ? status.Activity(known) : status.Unreachable(id), status.IsPrimary(id),
             build?.Build, build?.Speaks, answer?.View, answer?.LastExecuted, answer?.LastCommitted,
             answer?.StableCheckpoint, answer?.StableDigest.ToString(), Math.Round(status.RequestsPerSecond(id), 1),
-            answer?.ViewChanges, answer?.ViewChanging, LastViewChange(answer), Transfer(answer), Scrubbing(answer),
-            Recovery(answer), monitor?.NextRecovery?.ToString("O", CultureInfo.InvariantCulture),
+            answer?.ViewChanges, answer?.ViewChanging, LastViewChange(answer), Transfer(status, id.Value),
+            Scrubbing(answer), Recovery(answer), monitor?.NextRecovery?.ToString("O", CultureInfo.InvariantCulture),
             answer?.SpaceLeftBytes, Problem: answer is null ? monitor?.Problem : null, monitor?.Refusal,
-            Blank: answer is { IsBlank: true }, Round(status.Clocks.OffsetSeconds(id)), Links(status.Links[id.Value]));
+            Blank: answer is { IsBlank: true }, Round(status.Clocks.OffsetSeconds(id)), Links(status.Links[id.Value]),
+            ScrubPass(status.ScrubOf(id.Value)), Saving(status.SaveOf(id.Value)));
     }
 
     private static ViewChangeJson? LastViewChange(MonitorAnswer? answer) => answer is { ViewChanges: > 0 } a
@@ -53,8 +54,19 @@ internal static class StatusJson
             Math.Round(a.ViewChangeAgoMicros / 1e6, 3), Math.Round(a.ViewChangeTookMicros / 1e3, 3))
         : null;
 
-    private static TransferJson? Transfer(MonitorAnswer? answer) => answer is { TransferTarget: > 0 } a
-        ? new(a.TransferTarget, a.TransferPages, a.TransferMissing, ClusterStatus.TransferPercent(a)) : null;
+    private static TransferJson? Transfer(ClusterStatus status, int id) =>
+        status.Answers[id] is { } a && status.TransferOf(id) is { } t
+            ? new(a.TransferTarget, a.TransferPages, a.TransferMissing, t.Percent, t.PagesLeft, t.BytesPerSecond,
+                Seconds(t.MicrosLeft), Seconds(t.StalledMicros))
+            : null;
+
+    private static ScrubPassJson? ScrubPass(ScrubStatus? scrub) => scrub is { } s
+        ? new(Seconds(s.PeriodMicros), s.PagesChecked, s.PagesInPass, s.Percent, Seconds(s.LastBeganAgoMicros),
+            Seconds(s.LastEndedAgoMicros), s.IsOverdue)
+        : null;
+
+    private static SavingJson? Saving(SaveStatus? save) => save is { } s
+        ? new(Seconds(s.FailingMicros), Seconds(s.FetchedMicros), s.IsOverdue) : null;
 
     private static ScrubbingJson? Scrubbing(MonitorAnswer? answer) => answer is { } a
         ? new(a.FilesWereDamaged, a.PagesChecked, a.PagesScrubbed, a.PagesDamaged, a.PagesFetched) : null;
@@ -66,6 +78,8 @@ internal static class StatusJson
     private static LinkJson[]? Links(LinkReport[]? links) => links?
         .Select((link, to) => new LinkJson(to, link.Sent, link.SentAgain, link.RoundTripMicros))
         .Where(link => link.Sent > 0).ToArray();
+
+    private static double? Seconds(long? micros) => Round(micros / 1e6);
 
     private static double? Round(double? seconds) => seconds is { } known ? Math.Round(known, 3) : null;
 }

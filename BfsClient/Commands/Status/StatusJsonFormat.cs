@@ -21,11 +21,17 @@ internal sealed record ReplicaJson(int Id, int? Pid, bool Reachable, string Is, 
     string? StableDigest, double RequestsPerSecond, long? ViewChanges, bool? ViewChanging,
     ViewChangeJson? LastViewChange, TransferJson? Transfer, ScrubbingJson? State, RecoveryPhaseJson? Recovery,
     string? NextRecovery, long? DiskSpaceLeft, string? Problem, string? RecoveryRefused, bool Blank,
-    double? ClockOffsetSeconds, LinkJson[]? Links);
+    double? ClockOffsetSeconds, LinkJson[]? Links, ScrubPassJson? Scrubbing, SavingJson? Saving);
 
 internal sealed record ViewChangeJson(long From, long To, string Reason, double SecondsAgo, double TookMillis);
 
-internal sealed record TransferJson(long Checkpoint, long PagesFetched, long PagesKnownMissing, int? Percent);
+internal sealed record TransferJson(long Checkpoint, long PagesFetched, long PagesKnownMissing, int? Percent,
+    long? PagesLeft, long? BytesPerSecond, double? SecondsLeft, double? SecondsWithoutProgress);
+
+internal sealed record ScrubPassJson(double? PeriodSeconds, long PagesChecked, long PagesInPass, int? Percent,
+    double? LastPassBeganSecondsAgo, double? LastPassEndedSecondsAgo, bool Overdue);
+
+internal sealed record SavingJson(double? FailingSeconds, double? FetchedUnsavedSeconds, bool Overdue);
 
 /// <summary>The results of scrubbing since the replica's start (§5.3.3).</summary>
 internal sealed record ScrubbingJson(bool FilesWereDamaged, long PagesChecked, long PagesScrubbed, long PagesDamaged,

@@ -59,6 +59,7 @@ internal static class StatusSample
             ResponseTimes = [.. samples.Select(s => s.After)],
             Builds = [.. samples.Select(s => s.Build)],
             Reports = [.. samples.Select(s => s.Report)],
+            Figures = [.. samples.Select(s => s.Figures)],
             Monitors = monitors,
             Misbehavior = misbehavior.GetAwaiter().GetResult(),
             Links = links.GetAwaiter().GetResult(),
@@ -74,8 +75,23 @@ internal static class StatusSample
         return new ClusterStatus(config, answers, answers);
     }
 
+    /// <summary>The replicas' answers and figures, without the other details.</summary>
+    public static async Task<ClusterStatus> AskWithFiguresAsync(ClusterConfig config, TimeSpan timeout)
+    {
+        MonitorAnswer?[] answers = await MonitorClient.AskAllAsync(config, timeout).ConfigureAwait(false);
+        return new ClusterStatus(config, answers, answers)
+        {
+            Figures = await AskFiguresAsync(config, answers).ConfigureAwait(false),
+        };
+    }
+
+    /// <summary>Asks the replicas that have answered.</summary>
+    public static Task<ReplicaFigures?[]> AskFiguresAsync(ClusterConfig config, MonitorAnswer?[] answers) =>
+        Task.WhenAll(config.Replicas.Select(replica => answers[replica.Id.Value] is null
+            ? Task.FromResult<ReplicaFigures?>(null) : FiguresProtocol.AskAsync(replica, DetailTimeout)));
+
     private readonly record struct Sample(MonitorAnswer? Answer, TimeSpan After, BuildReport? Build,
-        HealthReport? Report);
+        HealthReport? Report, ReplicaFigures? Figures);
 
     private static async Task<Sample> AskAsync(ReplicaInfo replica, int n)
     {
@@ -86,6 +102,7 @@ internal static class StatusSample
         }
         TimeSpan after = watch.Elapsed;
         Task<HealthReport?> report = HealthProtocol.AskAsync(replica, n, HealthProtocol.NoProbe, DetailTimeout);
+        Task<ReplicaFigures?> figures = FiguresProtocol.AskAsync(replica, DetailTimeout);
         BuildReport? build = await MonitorClient.AskBuildAsync(replica, DetailTimeout).ConfigureAwait(false);
         if (build is null)
         {
@@ -96,7 +113,8 @@ internal static class StatusSample
             }
             build = await MonitorClient.AskBuildAsync(replica, DetailTimeout).ConfigureAwait(false);
         }
-        return new Sample(answer, after, build, await report.ConfigureAwait(false));
+        return new Sample(answer, after, build, await report.ConfigureAwait(false),
+            await figures.ConfigureAwait(false));
     }
 
     /// <summary>Asks again those that have answered.</summary>
@@ -107,6 +125,7 @@ internal static class StatusSample
         return new ClusterStatus(config, first.Answers, [.. samples.Select(s => s.Answer)])
         {
             Reports = [.. samples.Select(s => s.Report)],
+            Figures = [.. samples.Select(s => s.Figures)],
         };
 
         async Task<Sample> PollAsync(ReplicaInfo replica)
@@ -119,7 +138,10 @@ internal static class StatusSample
                 .AskAsync(replica, config.N, watch.ProbeAt(replica.Id.Value), DetailTimeout).ConfigureAwait(false);
             await Task.Delay(delayMillis).ConfigureAwait(false);
             MonitorAnswer? answer = await MonitorClient.AskAsync(replica, Timeout).ConfigureAwait(false);
-            return new Sample(answer, default, null, report);
+            // An earlier release would cost a timeout in each round.
+            ReplicaFigures? figures = answer is null || first.Figures[replica.Id.Value] is null ? null
+                : await FiguresProtocol.AskAsync(replica, DetailTimeout).ConfigureAwait(false);
+            return new Sample(answer, default, null, report, figures);
         }
     }
 

@@ -139,7 +139,8 @@ internal static class StatusText
     public static IEnumerable<string> Notes(ClusterStatus status) =>
     [
         .. FaultModelText.Caveat(status.Config) is { } caveat ? [caveat] : Array.Empty<string>(),
-        .. status.Misbehavior.Notes.Select(UserText.Markup), .. ViewChanges(status), .. Network(status),
+        .. status.Misbehavior.Notes.Select(UserText.Markup), .. ViewChanges(status), .. Scrubbing(status),
+        .. Network(status),
     ];
 
     public static string Durability(ClusterConfig config) => config.Durability == BfsCore.Durability.Disk
@@ -154,6 +155,17 @@ internal static class StatusText
             if (answer is { } known && ClusterStatus.LastViewChange(known) is { } sentence)
             {
                 yield return UserText.Markup($"replica {known.Id} {sentence}");
+            }
+        }
+    }
+
+    private static IEnumerable<string> Scrubbing(ClusterStatus status)
+    {
+        foreach (int id in status.Answering)
+        {
+            if (status.ScrubOf(id) is { } scrub)
+            {
+                yield return $"replica {id} {scrub.Text}";
             }
         }
     }

@@ -32,6 +32,11 @@ internal sealed class StatusLine : IDisposable
     private void Show()
     {
         string line = UserText.Of(Text) + " ...";
+        if (_isTerminal && Console.WindowWidth is > 1 and var width && line.Length >= width)
+        {
+            // A line that wraps could not be overwritten.
+            line = line[..(width - 1)];
+        }
         // With blanks, since not every console of Windows knows the sequence that clears a line.
         Console.Error.Write(_isTerminal ? "\r" + line.PadRight(_shown) : line + "\n");
         _shown = _isTerminal ? Math.Max(_shown, line.Length) : 0;

@@ -62,6 +62,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
     private readonly KeyCounterAnswers? _keyCounters;
     private readonly MisbehaviorHost? _misbehavior;
     private readonly RestartNotices? _restarts;
+    private readonly FiguresQuery _figures;
     private readonly List<IStatusQuery> _queries = [];
     private readonly ChangeWatch _changes;
     private readonly long[] _heardMicros;
@@ -208,6 +209,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
         _queries.Add(new HostQueries(id, _config, _transport, _loop, _replica, _speaks, _counters,
             _saver.SyncLatency));
         _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
+        _queries.Add(_figures = new FiguresQuery(id, _transport, _loop, _replica, _saver, () => Scrubbing));
         _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
         _monitor = channel is null ? null : new(channel, _loop, _replica, _damage, Describe, logger);
         _changes = new ChangeWatch(directory, id, _config, logger);
@@ -411,6 +413,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
                 Stop();
             }
         }
+        _figures.OnSecond();
         _status = new StrongBox<MonitorAnswer>(Describe());
         _loop.AddTimer(Second, OnSecond);
     }

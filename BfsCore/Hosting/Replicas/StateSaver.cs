@@ -87,6 +87,9 @@ internal sealed class StateSaver
 
     public long Saves { get; private set; }
 
+    /// <summary>The last background save could not begin, or has ended without success.</summary>
+    public bool LastSaveFailed { get; private set; }
+
     /// <summary>Called on the server's thread when a background save has ended, successfully or not.</summary>
     public Action? Ended { get; set; }
 
@@ -123,7 +126,15 @@ internal sealed class StateSaver
     public void Begin(SeqNum stable, long? idleSince)
     {
         Space.BeginSave(Engine?.SpaceUsed);
-        _file.BeginWriting(stable);
+        try
+        {
+            _file.BeginWriting(stable);
+        }
+        catch (IOException)
+        {
+            LastSaveFailed = true;
+            throw;
+        }
         _post(WriteIncrementally);
         (_endRotation, _idleSince) = (null, idleSince);
     }
@@ -272,6 +283,7 @@ internal sealed class StateSaver
 
     private void EndSave(bool saved)
     {
+        LastSaveFailed = !saved;
         if (saved)
         {
             Try(NoteSaved);

@@ -87,6 +87,17 @@ public class QuorumCheckTests
     }
 
     [Fact]
+    public void A_replica_that_cannot_save_what_it_fetched_does_not_complete_a_quorum()
+    {
+        MonitorAnswer?[] answers = Answers("well well well well");
+        var check = new QuorumCheck(Members(4), answers, answers)
+        {
+            Figures = [new() { [Figure.FetchedUnsavedMicros] = 60_000_000 }, null, null, null],
+        };
+        Assert.Contains("replica 0 has not saved the state", check.Without(s_spared), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_replica_that_is_slow_to_answer_is_waited_for()
     {
         long firstQuery = 0;

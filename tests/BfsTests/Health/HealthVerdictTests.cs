@@ -64,6 +64,10 @@ public sealed class HealthVerdictTests
             (_, claims) => claims with { Answer = claims.Answer!.Value with { SlowRecoveries = 1 } }),
         ["no recovery"] = new("recovery", Warning, "replica 0 has run for 4 h without",
             c => Answer(c, a => a with { UptimeMicros = 4 * 3600 * Second })),
+        ["saves fail"] = new("replicas", Warning, "replica 0 has failed to save its state for 60.0 s",
+            c => Report(c, Figure.SavesFailingMicros, 60 * Second)),
+        ["no scrubbing pass"] = new("scrubbing", Warning, "replica 0 has completed no scrubbing pass for 9 days",
+            c => Report(c, Figure.LastScrubEndedAgoMicros, 9 * Figures.Day)),
         ["versions"] = new("versions", Warning, "an early release on replica",
             c => AtZero(c, claims => claims with { Build = null, Report = null, Clock = null })),
     };
@@ -230,6 +234,9 @@ public sealed class HealthVerdictTests
 
     private static void AtZero(ModelCluster cluster, Func<Claims, Claims> change) =>
         cluster.Change = (i, claims) => i == 0 ? change(claims) : claims;
+
+    private static void Report(ModelCluster cluster, Figure figure, long value) =>
+        AtZero(cluster, claims => claims with { Figures = Figures.Healthy.With(figure, value) });
 
     private static void Answer(ModelCluster cluster, Func<MonitorAnswer, MonitorAnswer> change) =>
         AtZero(cluster, claims => claims with { Answer = change(claims.Answer!.Value) });

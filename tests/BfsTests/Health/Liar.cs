@@ -33,7 +33,8 @@ internal sealed class Liar(int seed)
         return new Claims(Withholds() ? null : answer, Withholds() ? null : report,
             Withholds() ? null : new BuildReport("[x]", (int)Number(8), (int)Number(8)),
             Withholds() ? null : new ClockReport(Lies() ? _random.Next(-12, 12) : Number(0) / 1e9, Number(0) / 1e9),
-            new ReplicaTestimony([.. Enumerable.Range(0, _random.Next(3)).Select(_ => Accuse(id, n))], new long[n]));
+            new ReplicaTestimony([.. Enumerable.Range(0, _random.Next(3)).Select(_ => Accuse(id, n))], new long[n]),
+            Withholds() ? null : Figures.All(() => Number(0)));
     }
 
     private Claim Accuse(ReplicaId witness, int n) => new(Lies() ? _random.Next(n) : witness.Value,

@@ -8,7 +8,7 @@ namespace BfsTests.Health;
 
 /// <summary>What one replica answers to the status queries.</summary>
 internal sealed record Claims(MonitorAnswer? Answer, HealthReport? Report, BuildReport? Build, ClockReport? Clock,
-    ReplicaTestimony? Testimony = null);
+    ReplicaTestimony? Testimony = null, ReplicaFigures? Figures = null);
 
 /// <summary>Replicas as the status queries see them, in virtual time; healthy unless a test changes that.</summary>
 internal sealed class ModelCluster(int n = 4, FaultModel faults = FaultModel.Byzantine)
@@ -68,13 +68,14 @@ internal sealed class ModelCluster(int n = 4, FaultModel faults = FaultModel.Byz
         return first.After(watch.Result, last);
     }
 
-    private ClusterStatus Sample()
+    public ClusterStatus Sample()
     {
         Claims[] claims = [.. Enumerable.Range(0, n).Select(i => Change(i, Healthy(i)))];
         MonitorAnswer?[] answers = [.. claims.Select(c => c.Answer)];
         return new ClusterStatus(Config, answers, answers)
         {
             Reports = [.. claims.Select(c => c.Report)],
+            Figures = [.. claims.Select(c => c.Figures)],
             Builds = [.. claims.Select(c => c.Build)],
             Clocks = new ClockSkew(Config, [.. claims.Select(c => c.Clock)]),
             Misbehavior = new MisbehaviorReport(Config, [.. claims.Select(c => c.Testimony)], [], WallNanos),
@@ -93,5 +94,5 @@ internal sealed class ModelCluster(int n = 4, FaultModel faults = FaultModel.Byz
             SpaceLeftBytes = 100 * Gigabyte,
         },
         new HealthReport(CanProbe: true, 0, Usage, [.. Enumerable.Repeat(new PeerReport(0, 50), n)]),
-        new BuildReport("1.0", 8, 8), new ClockReport(0, 0));
+        new BuildReport("1.0", 8, 8), new ClockReport(0, 0), Figures: Figures.Healthy);
 }

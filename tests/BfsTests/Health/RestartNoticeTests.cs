@@ -57,6 +57,8 @@ public sealed class RestartNoticeTests
         try
         {
             ClusterFixture.WaitFor(() => Take() is { FaultsTolerated: 1, Progress.HasJustExecuted: true });
+            ClusterFixture.WaitFor(() => Take() is var status && status.SaveOf(2) is { IsSaved: true }
+                && status.ScrubOf(2) is { PeriodMicros: 7 * Figures.Day });
             await hosts[2].SaveAndExitAsync();
             ClusterFixture.WaitFor(() => Take() is { Reachable: 3 } status && ReplicaChecks.Replicas(status)
                 is { Level: HealthLevel.Ok, Cause: "replica 2 in recovery; the others take part and are up to date" });

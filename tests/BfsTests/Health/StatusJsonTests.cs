@@ -35,6 +35,7 @@ public sealed class StatusJsonTests
         var status = new ClusterStatus(new ModelCluster().Config, answers, answers)
         {
             Links = [[default, new LinkReport(100, 1, 250)], null, null, null],
+            Figures = [Figures.Fetching(pagesLeft: 10).With(Figure.SavesFailingMicros, 1_500_000), null, null, null],
             Monitors = new Dictionary<int, MonitorLine>
             {
                 [1] = new() { Problem = "a <problem>", Refusal = "no", NextRecovery = DateTime.UnixEpoch },
@@ -47,16 +48,21 @@ public sealed class StatusJsonTests
             "stableCheckpoint":0,"stableDigest":"0000000000000000000000000000000000000000000000000000000000000000",
             "requestsPerSecond":0,"viewChanges":2,"viewChanging":false,"lastViewChange":{"from":1,"to":3,
             "reason":"of an unknown reason","secondsAgo":1.235,"tookMillis":2},"transfer":{"checkpoint":128,
-            "pagesFetched":30,"pagesKnownMissing":10,"percent":75},"state":{"filesWereDamaged":false,"pagesChecked":6,
+            "pagesFetched":30,"pagesKnownMissing":10,"percent":75,"pagesLeft":10,"bytesPerSecond":100000000,
+            "secondsLeft":0,"secondsWithoutProgress":0},"state":{"filesWereDamaged":false,"pagesChecked":6,
             "pagesScrubbed":7,"pagesDamaged":8,"pagesFetched":9},"recovery":{"phase":"recovered","bound":11,
             "requestSeq":0,"point":12},"nextRecovery":null,"diskSpaceLeft":null,"problem":null,"recoveryRefused":null,
             "blank":false,"clockOffsetSeconds":null,"links":[{"to":1,"sent":100,"sentAgain":1,
-            "roundTripMicros":250}]},{"id":1,"pid":null,"reachable":false,"is":"unreachable","isPrimary":false,
+            "roundTripMicros":250}],"scrubbing":{"periodSeconds":604800,"pagesChecked":4000000000,
+            "pagesInPass":10000000000,"percent":40,"lastPassBeganSecondsAgo":864000,"lastPassEndedSecondsAgo":259200,
+            "overdue":false},"saving":{"failingSeconds":1.5,"fetchedUnsavedSeconds":null,
+            "overdue":false}},{"id":1,"pid":null,"reachable":false,"is":"unreachable","isPrimary":false,
             "build":null,"speaksVersion":null,"view":null,"lastExecuted":null,"lastCommitted":null,
             "stableCheckpoint":null,"stableDigest":null,"requestsPerSecond":0,"viewChanges":null,"viewChanging":null,
             "lastViewChange":null,"transfer":null,"state":null,"recovery":null,
             "nextRecovery":"1970-01-01T00:00:00.0000000Z","diskSpaceLeft":null,"problem":"a \u003Cproblem\u003E",
-            "recoveryRefused":"no","blank":false,"clockOffsetSeconds":null,"links":null},
+            "recoveryRefused":"no","blank":false,"clockOffsetSeconds":null,"links":null,"scrubbing":null,
+            "saving":null},
             """.ReplaceLineEndings(""), StatusJson.Write(status), StringComparison.Ordinal);
     }
 }

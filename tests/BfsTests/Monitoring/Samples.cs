@@ -9,6 +9,7 @@ using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Sessions;
 using BfsCore.Messages.Misbehavior;
+using BfsTests.Health;
 
 namespace BfsTests.Monitoring;
 
@@ -37,6 +38,8 @@ internal static class Samples
             RequestsExecuted = 100L * seconds,
             UptimeMicros = 1_000_000L * seconds,
             SpaceLeftBytes = 1L << 40,
+            TransferTarget = id == 3 ? 128 : 0,
+            TransferPages = id == 3 ? 1000 : 0,
         });
         var usage = new ServiceUsage
         {
@@ -54,6 +57,7 @@ internal static class Samples
             Links = Each(_ => Each(_ => new LinkReport(10, 1, 200))),
             Clocks = new ClockSkew(s_config, Each<ClockReport?>(id => new ClockReport(id / 4.0, 0))),
             Reports = Each(_ => new HealthReport(true, 0, usage, new PeerReport[4])),
+            Figures = Each(id => id == 3 ? Figures.Fetching(pagesLeft: 50_000) : Figures.Healthy),
             Misbehavior = new MisbehaviorReport(s_config, new ReplicaTestimony?[4],
                 [new(new ClientId(Client), Hostile, [Seen(2, Offense.WrongAnswer, 14), Seen(1, Offense.BadResult, 3)])],
                 NowNanos),
@@ -87,6 +91,8 @@ internal static class Samples
             PagesDamaged = number,
             SpaceLeftBytes = number,
             ViewChangeAgoMicros = number,
+            TransferTarget = number,
+            TransferPages = number,
         }, LatencyProtocol.ReadAnswer(message, 0, new ReplicaId(replica)));
         var usage = new ServiceUsage { SizeBytes = number, FreeBytes = number, Inodes = number };
         return sample with
@@ -95,6 +101,7 @@ internal static class Samples
             {
                 Links = Replace(sample.Status.Links, replica, Each(_ => new LinkReport(long.MaxValue, number, number))),
                 Reports = Replace(sample.Status.Reports, replica, new(true, 0, usage, new PeerReport[4])),
+                Figures = Replace(sample.Status.Figures, replica, Figures.All(() => number)),
             },
         };
     }

@@ -1,0 +1,61 @@
+using BfsCore.Hosting;
+
+namespace BfsClient.Commands.Status;
+
+/// <summary>
+/// Finds out from repeated samples whether some replicas have caught up, and for how long they have made no progress.
+/// One has caught up when it takes part, has its state on disk, and has committed what a correct replica had at the
+/// start. Waiting for equal numbers would never end under load, as the answers are not simultaneous.
+/// </summary>
+/// <param name="began">On the clock of <see cref="Add"/>.</param>
+internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began)
+{
+    private ClusterStatus? _last;
+    private long? _target;
+    private TimeSpan _advancedAt = began;
+
+    public bool HasCaughtUp { get; private set; }
+
+    /// <summary>Whether there was any progress.</summary>
+    public bool HasAdvanced { get; private set; }
+
+    /// <summary>The time without progress, as of the last sample.</summary>
+    public TimeSpan Stalled { get; private set; }
+
+    /// <summary>The running state transfers in one line; null if there is none.</summary>
+    public string? Transfers { get; private set; }
+
+    public void Add(ClusterStatus sample, TimeSpan now)
+    {
+        if (sample.HasQuorum)
+        {
+            _target ??= sample.CommittedByCorrect;
+        }
+        if (replicas.Any(id => Advances(sample, id)))
+        {
+            (_advancedAt, HasAdvanced) = (now, true);
+        }
+        Stalled = now - _advancedAt;
+        HasCaughtUp = replicas.All(id => IsUpToDate(sample, id));
+        string[] transfers = [.. replicas.Where(id => sample.TransferOf(id) is not null)
+            .Select(id => $"replica {id}: {sample.TransferOf(id)!.Text}")];
+        Transfers = transfers.Length == 0 ? null : string.Join("; ", transfers);
+        _last = sample;
+    }
+
+    private bool IsUpToDate(ClusterStatus sample, int id) => sample.Answers[id] is { } answer
+        && ClusterStatus.TakesPart(answer) && answer.LastCommitted >= _target
+        && sample.SaveOf(id) is not { IsSaved: false };
+
+    private bool Advances(ClusterStatus sample, int id)
+    {
+        if (sample.TransferOf(id) is { } transfer)
+        {
+            // Earlier releases report only the pages.
+            return transfer.StalledMicros == 0 || transfer.Pages > _last?.TransferOf(id)?.Pages;
+        }
+        // Batches beyond the target bring it no nearer.
+        return _last?.Answers[id] is MonitorAnswer before && before.LastCommitted < _target
+            && sample.Answers[id]?.LastCommitted > before.LastCommitted;
+    }
+}

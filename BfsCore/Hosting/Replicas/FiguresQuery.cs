@@ -1,0 +1,82 @@
+using BfsCore.Hosting.Net;
+using BfsCore.Replication;
+
+namespace BfsCore.Hosting.Replicas;
+
+/// <summary>A replica's side of <see cref="FiguresProtocol"/>: its state transfer, saves and scrubbing.</summary>
+/// <param name="replica">Null for an unreplicated server, which only saves.</param>
+internal sealed class FiguresQuery(ReplicaId id, UdpTransport transport, EventLoop loop, Replica? replica,
+    StateSaver saver, Func<ScrubProgress> scrubbing) : IStatusQuery
+{
+    private readonly TransferMeter _transfer = new();
+    private long? _unsavedSinceMicros;
+    private long? _failingSinceMicros;
+
+    private bool IsFetching => replica?.TransferTarget.Value > 0;
+
+    public void OnSecond()
+    {
+        long now = loop.Now.MonotonicMicros;
+        _transfer.Add(IsFetching
+            ? new TransferCounts(replica!.TransferPages, replica.TransferPagesLeft, replica.TransferPartsUnknown)
+            : null, now);
+        NoteSaves(now);
+    }
+
+    public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
+    {
+        if (!FiguresProtocol.TryReadQuery(message, out ulong nonce))
+        {
+            return false;
+        }
+        Span<byte> answer = stackalloc byte[FiguresProtocol.SizeBytes];
+        FiguresProtocol.WriteAnswer(answer, nonce, id, Collect(loop.Now));
+        transport.Answer(source, answer);
+        return true;
+    }
+
+    private void NoteSaves(long nowMicros)
+    {
+        bool isUnsaved = replica is { ImageNeeded: true } && !IsFetching;
+        _unsavedSinceMicros = isUnsaved ? _unsavedSinceMicros ?? nowMicros : null;
+        _failingSinceMicros = saver.LastSaveFailed ? _failingSinceMicros ?? nowMicros : null;
+    }
+
+    private ReplicaFigures Collect(Instant now)
+    {
+        NoteSaves(now.MonotonicMicros);
+        var figures = new ReplicaFigures
+        {
+            [Figure.FetchedUnsavedMicros] = now.MonotonicMicros - _unsavedSinceMicros,
+            [Figure.SavesFailingMicros] = now.MonotonicMicros - _failingSinceMicros,
+        };
+        if (replica is null)
+        {
+            return figures;
+        }
+        if (IsFetching)
+        {
+            figures[Figure.TransferPagesLeft] = replica.TransferPagesLeft;
+            figures[Figure.TransferBytesPerSecond] = _transfer.BytesPerSecond;
+            figures[Figure.TransferStalledMicros] = _transfer.StalledMicros;
+        }
+        AddScrubbing(figures, replica.Applied, DateTime.UnixEpoch.AddTicks(now.WallNanos / 100));
+        return figures;
+    }
+
+    private void AddScrubbing(ReplicaFigures figures, ClusterConfig settings, DateTime now)
+    {
+        ScrubProgress scrub = scrubbing();
+        if (settings.ScrubPagesPerSecond > 0)
+        {
+            figures[Figure.ScrubPeriodMicros] = settings.ScrubHours * TimeSpan.MicrosecondsPerHour;
+        }
+        figures[Figure.ScrubPagesChecked] = scrub.PagesChecked;
+        figures[Figure.ScrubPagesInPass] = scrub.PagesInPass;
+        figures[Figure.ScrubBeganAgoMicros] = MicrosSince(scrub.Began);
+        figures[Figure.LastScrubBeganAgoMicros] = MicrosSince(scrub.LastBegan);
+        figures[Figure.LastScrubEndedAgoMicros] = MicrosSince(scrub.LastCompleted);
+
+        long? MicrosSince(DateTime? time) => (now - time)?.Ticks / TimeSpan.TicksPerMicrosecond;
+    }
+}

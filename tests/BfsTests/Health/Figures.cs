@@ -1,0 +1,41 @@
+using BfsCore.Hosting;
+
+namespace BfsTests.Health;
+
+/// <summary>Made-up figures of a replica.</summary>
+internal static class Figures
+{
+    public const long Day = TimeSpan.MicrosecondsPerDay;
+
+    /// <summary>Its last weekly pass ended three days ago, and the next is at 40 %.</summary>
+    public static ReplicaFigures Healthy => new()
+    {
+        [Figure.ScrubPeriodMicros] = 7 * Day,
+        [Figure.ScrubPagesChecked] = 4_000_000_000,
+        [Figure.ScrubPagesInPass] = 10_000_000_000,
+        [Figure.ScrubBeganAgoMicros] = 3 * Day,
+        [Figure.LastScrubBeganAgoMicros] = 10 * Day,
+        [Figure.LastScrubEndedAgoMicros] = 3 * Day,
+    };
+
+    public static ReplicaFigures All(Func<long> value)
+    {
+        var figures = new ReplicaFigures();
+        foreach (Figure figure in Enum.GetValues<Figure>().Except([Figure.None]))
+        {
+            figures[figure] = value();
+        }
+        return figures;
+    }
+
+    /// <summary>Changes the figures in place.</summary>
+    public static ReplicaFigures With(this ReplicaFigures figures, Figure figure, long? value)
+    {
+        figures[figure] = value;
+        return figures;
+    }
+
+    public static ReplicaFigures Fetching(long pagesLeft, long stalledMicros = 0) => Healthy
+        .With(Figure.TransferPagesLeft, pagesLeft).With(Figure.TransferBytesPerSecond, 100_000_000)
+        .With(Figure.TransferStalledMicros, stalledMicros);
+}
