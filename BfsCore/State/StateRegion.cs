@@ -70,6 +70,18 @@ public sealed class StateRegion
         _pages.ClearPage(_start + offset);
     }
 
+    /// <summary>
+    /// The digest of the page at <paramref name="offset"/>, without reading the page. Whether it is known differs
+    /// between replicas, so it may only serve as a shortcut.
+    /// </summary>
+    internal bool TryGetDigest(long offset, out Digest digest)
+    {
+        BfsAssert.That(offset >= 0 && offset <= SizeBytes - PagedState.PageBytes);
+        (long page, long within) = Math.DivRem(_start + offset, PagedState.PageBytes);
+        BfsAssert.That(within == 0);
+        return _pages.TryGetDigest(page, out digest);
+    }
+
     /// <summary>A structure inside the region, to read.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ref readonly T Get<T>(long offset) where T : unmanaged =>

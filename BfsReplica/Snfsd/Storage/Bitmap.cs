@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
+using BfsCore;
 using BfsCore.State;
 
 namespace BfsReplica.Snfsd;
@@ -9,11 +10,17 @@ internal sealed class Bitmap(StateRegion region, VolumeLayout layout, Part part)
 {
     public const int BitsPerPage = Volume.BlockBytes * 8;
 
+    private static readonly Digest s_fullPage =
+        PartitionTree.PageDigest(Enumerable.Repeat(byte.MaxValue, Volume.BlockBytes).ToArray());
+
+    /// <summary>Counts the reads of searches. Not part of the state, and it differs between replicas.</summary>
+    public long PageReads { get; private set; }
+
     public bool IsUsed(long bit) => (WordFrom(bit) & 1) != 0;
 
     public void Set(long bit, bool used)
     {
-        BfsCore.BfsAssert.That(IsUsed(bit) != used);
+        BfsAssert.That(IsUsed(bit) != used);
         region.Modify<ulong>(OffsetOf(bit)) ^= 1UL << (int)(bit % 64);
     }
 
@@ -24,9 +31,17 @@ internal sealed class Bitmap(StateRegion region, VolumeLayout layout, Part part)
     public long Find(long bit, long end, bool used)
     {
         ulong others = used ? 0 : ulong.MaxValue;
+        Digest pageOfOthers = used ? default : s_fullPage;
         while (bit < end)
         {
             long offset = OffsetOf(bit);
+            // The digests summarize the bitmap in 1/128 of its size.
+            if (bit % BitsPerPage == 0 && region.TryGetDigest(offset, out Digest digest) && digest == pageOfOthers)
+            {
+                bit += BitsPerPage;
+                continue;
+            }
+            PageReads++;
             ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(
                 region.Read(offset, Volume.BlockBytes - (int)(offset % Volume.BlockBytes)));
             ulong wanted = (words[0] ^ others) >> (int)(bit % 64);
@@ -48,7 +63,7 @@ internal sealed class Bitmap(StateRegion region, VolumeLayout layout, Part part)
         {
             bit = Find(first, end, used: false);
         }
-        BfsCore.BfsAssert.That(bit < end);
+        BfsAssert.That(bit < end);
         return bit;
     }
 
