@@ -9,6 +9,9 @@ namespace BfsCore.State;
 /// </summary>
 internal sealed unsafe class SparseMemory : IDisposable
 {
+    /// <summary>More is cleared by a new mapping: madvise may keep the page tables, and walk them each time.</summary>
+    private const long MaxAdvisedBytes = 64 << 20;
+
     private readonly nuint _bytes;
 
     public SparseMemory(long bytes)
@@ -28,6 +31,11 @@ internal sealed unsafe class SparseMemory : IDisposable
     /// <summary>Zeroes the memory and releases it.</summary>
     public void Clear()
     {
+        if (!OperatingSystem.IsWindows() && _bytes > MaxAdvisedBytes
+            && LibC.MapAnonymousMemory(Start, (long)_bytes, LibC.ProtRead | LibC.ProtWrite) == Start)
+        {
+            return;
+        }
         if (OperatingSystem.IsWindows() || LibC.Advise(Start, _bytes, LibC.MadvDontNeed) != 0)
         {
             NativeMemory.Clear(Start, _bytes);

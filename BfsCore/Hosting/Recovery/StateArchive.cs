@@ -118,9 +118,13 @@ internal sealed class StateArchive(ClusterDirectory directory, ReplicaId id)
         File.SetUnixFileMode(to, File.GetUnixFileMode(from));
         RandomAccess.SetLength(to, RandomAccess.GetLength(from));
         byte[] buffer = new byte[CopyBytes];
-        for (long at = 0; (at = LibC.Seek(from, at, LibC.SeekData)) >= 0;)
+        for (long at = 0, end = 0; (at = LibC.Seek(from, at, LibC.SeekData)) >= 0;)
         {
-            long end = LibC.Seek(from, at, LibC.SeekHole);
+            // The search for a hole walks all extents before it, so it is not repeated for each piece.
+            if (at >= end)
+            {
+                end = LibC.Seek(from, at, LibC.SeekHole);
+            }
             int length = end > at
                 ? RandomAccess.Read(from, buffer.AsSpan(0, (int)Math.Min(CopyBytes, end - at)), at)
                 : throw LibC.Error("lseek in " + source);
