@@ -46,6 +46,24 @@ public sealed class ClearedPagesTests : IDisposable
     }
 
     [Fact]
+    public void A_save_punches_adjacent_pages_and_updates_their_ancestors_in_few_calls()
+    {
+        const int Many = 4096;
+        using var disk = new FaultyDisk(_directory);
+        using StateFile file = StateFile.Open(disk, Many * PageBytes);
+        file.State.Modify(0, Many * PageBytes).Fill(5);
+        Save(file, 1);
+        for (int page = 1; page < Many; page++)
+        {
+            file.State.ClearPage(page * PageBytes);
+        }
+        int before = disk.Changes;
+        Save(file, 2);
+        Assert.InRange(disk.Changes - before, 1, 20);
+        Assert.True(new DigestFile(disk, new TreeLayout(Many)).Has(file.State.CheckpointDigest(new SeqNum(2))));
+    }
+
+    [Fact]
     public void A_page_cleared_after_a_checkpoint_and_then_fetched_keeps_its_content_in_the_saved_image()
     {
         using (StateFile file = StateFile.Open(_directory, SizeBytes))

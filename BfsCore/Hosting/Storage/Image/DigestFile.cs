@@ -97,6 +97,7 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
     public void Update(PageSet families, bool isRootLast = false)
     {
         PageSet changed = families;
+        var children = new byte[Math.Min(families.Count, TreeLayout.Fanout) * TreeLayout.FamilyBytes];
         for (int level = layout.PageLevel - 1; level >= 0; level--)
         {
             if (level == 0 && isRootLast)
@@ -104,12 +105,15 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
                 disk.Sync(StatePart.Digests);
             }
             var above = new PageSet(layout.NodesAt(Math.Max(level - 1, 0)));
-            for (long index = changed.Next(0); index >= 0; index = changed.Next(index + 1))
+            for (long first = changed.Next(0), end; first >= 0; first = changed.Next(end))
             {
-                Digest digest = Compute(level, index);
-                disk.Write(StatePart.Digests, layout.OffsetOf(level, index),
-                    MemoryMarshal.AsBytes(new ReadOnlySpan<Digest>(in digest)));
-                above.Add(TreeLayout.ParentOf(index));
+                end = first + 1;
+                while (end % TreeLayout.Fanout != 0 && changed.Contains(end))
+                {
+                    end++;
+                }
+                UpdateSiblings(level, first, children.AsSpan(0, (int)(end - first) * TreeLayout.FamilyBytes));
+                above.Add(TreeLayout.ParentOf(first));
             }
             if (changed != families)
             {
@@ -268,6 +272,20 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
         {
             content.Clear();
         }
+    }
+
+    /// <summary>Recomputes adjacent nodes with one read and one write.</summary>
+    /// <param name="children">A buffer for the children of all of them.</param>
+    private void UpdateSiblings(int level, long first, Span<byte> children)
+    {
+        disk.Read(StatePart.Digests, layout.OffsetOf(level + 1, first << TreeLayout.FanoutBits), children);
+        Span<Digest> digests = stackalloc Digest[children.Length / TreeLayout.FamilyBytes];
+        for (int i = 0; i < digests.Length; i++)
+        {
+            digests[i] = layout.NodeDigest(level, first + i,
+                children.Slice(i * TreeLayout.FamilyBytes, TreeLayout.FamilyBytes));
+        }
+        disk.Write(StatePart.Digests, layout.OffsetOf(level, first), MemoryMarshal.AsBytes(digests));
     }
 
     private Digest Compute(int level, long index)

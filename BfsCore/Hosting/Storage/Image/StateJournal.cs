@@ -26,6 +26,7 @@ internal sealed class StateJournal
     /// <summary>The format without the used range, which has the checksum at that offset.</summary>
     private const uint OldFormat = 1;
     private const int ChunkPages = 256;
+    private const int MaxHolePages = 2048;
     private const long PlacedBit = long.MinValue;
 
     private static readonly byte[] NoHeader = new byte[HeaderBytes];
@@ -366,8 +367,8 @@ internal sealed class StateJournal
     /// </summary>
     private int RunLength(int first, bool zero)
     {
-        int run = 1;
-        while (first + run < Count && (PageAt(first) + run) % ChunkPages != 0
+        int run = 1, alignment = zero ? MaxHolePages : ChunkPages;
+        while (first + run < Count && (PageAt(first) + run) % alignment != 0
             && IndexOf(first + run) == IndexOf(first) + run && DigestOf(first + run).IsZero == zero
             && _moved.Contains(first + run) == _moved.Contains(first))
         {
