@@ -35,6 +35,9 @@ internal static class ProtocolFeatures
     /// <summary>A size takes effect only with a quorum's statements that it has room for it.</summary>
     public const int Reservations = 9;
 
+    /// <summary>Replicas whose saves keep up ask for large steps of background work.</summary>
+    public const int LargeSteps = 9;
+
     /// <summary>A primary that has not heard a vote of every backup makes proposals that it can revoke.</summary>
     public const int RevocableProposals = 9;
 

@@ -199,6 +199,13 @@ public sealed class Replica : IServerEngine
         set => _core.Host.UnsavedRoomBytes = value;
     }
 
+    /// <summary>Whether the host's saves keep up with the pages that background work clears.</summary>
+    internal Func<bool> HasRoomForLargeStep
+    {
+        get => _core.Host.HasRoomForLargeStep;
+        set => _core.Host.HasRoomForLargeStep = value;
+    }
+
     /// <summary>The scale of backpressure. Simulations lower it, to reach its limits with little data.</summary>
     internal int CreditUnitBytes
     {

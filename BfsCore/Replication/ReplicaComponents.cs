@@ -75,7 +75,7 @@ internal sealed class ReplicaComponents
         // SystemOperations
         var systemRequests = new SystemRequests(core, pending, relay);
         Recoveries = new(core, machine, systemRequests, Proposer);
-        Space = new(id, core.Clock, core.Inbox, machine, leases, systemRequests, Proposer);
+        Space = new(id, core.Quorums, core.Clock, core.Inbox, core.Host, machine, leases, systemRequests, Proposer);
         Versions = new(core, machine, Members, systemRequests, supported);
         var statements = new ReservationStatements(core.N, id, core.Quorums, core.Outbox, Reservations, systemRequests);
         MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries, Reservations,

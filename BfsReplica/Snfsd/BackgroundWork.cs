@@ -3,12 +3,13 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Work that no client waits for, in bounded steps that the replicas request themselves: freeing deferred blocks,
-/// cleaning up after ended sessions, aging locks, the scans for quotas and for the parents of files, and snapshots.
+/// Work that no client waits for, in bounded steps that the replicas request themselves: freeing deferred blocks
+/// and expired files, cleaning up after ended sessions, aging locks, the scans for quotas and for the parents of files,
+/// and snapshots.
 /// </summary>
 internal sealed class BackgroundWork(Volume volume, MutationScope mutation, BlockReclaimer blocks,
-    EndedSessions ended, LockOperations locks, QuotaUsage usage, QuotaScan quotaScan, FileParents parents,
-    SnapshotTaker taker, SnapshotDeleter deleter, SnapshotScheduler scheduler, Restorer restorer)
+    InodeReclaimer inodes, EndedSessions ended, LockOperations locks, QuotaUsage usage, QuotaScan quotaScan,
+    FileParents parents, SnapshotTaker taker, SnapshotDeleter deleter, SnapshotScheduler scheduler, Restorer restorer)
 {
     /// <summary>Whether there is work that follows from the state alone.</summary>
     public bool IsPending => blocks.HasDeferred || quotaScan.IsDue || volume.Super.Snapshots.IsPending || deleter.IsDue
@@ -17,13 +18,15 @@ internal sealed class BackgroundWork(Volume volume, MutationScope mutation, Bloc
     /// <summary>Also considers work that depends on the list of clients, or on the clock.</summary>
     public bool IsPendingIn(in ExecutionContext context) =>
         IsPending || ended.NeedsCleanUp(context) || IsParentScanDue(context) || scheduler.IsDue(context.ClockNanos)
-        || restorer.IsRetryDue(context.ClockNanos) || locks.IsClockDue(context.Version, context.ClockNanos);
+        || restorer.IsRetryDue(context.ClockNanos) || locks.IsClockDue(context.Version, context.ClockNanos)
+        || inodes.IsExpiryDue(context.Version, context.ClockNanos);
 
     public void Step(in ExecutionContext context)
     {
         mutation.Begin();
         blocks.Step(context.ElapsedNanos);
         ended.CleanUp(context);
+        inodes.Step(context.ElapsedNanos, context.ClockNanos);
         locks.AdvanceClock(context.ElapsedNanos, context.ClockNanos);
         usage.Settle();
         quotaScan.Step();

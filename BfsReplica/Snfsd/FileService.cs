@@ -86,6 +86,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     {
         (Volume.Space.LimitBytes, Volume.Version) = (context.SpaceLimit, context.Version);
         (Volume.Touched, Volume.Own) = (context.Parts, default);
+        Volume.Freeing = context.IsLargeStep && Volume.Has(Feature.LargeSteps) ? new FreeingBudget(config.N) : null;
         _usage.BeginRequest();
         _budget.BeginRequest(context.Version);
         int length = 0;
@@ -173,8 +174,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
             SnapshotReads.For(volume, quotas), new CopyAdmission(volume, directories, volume.NewView(), space), ended,
             times, _budget);
         var deleter = new SnapshotDeleter(volume);
-        return (requests, new BackgroundWork(volume, mutation, blocks, ended, locks, _usage, quotaScan, parents, taker,
-            deleter, new SnapshotScheduler(volume, taker, deleter),
+        return (requests, new BackgroundWork(volume, mutation, blocks, reclaimer, ended, locks, _usage, quotaScan,
+            parents, taker, deleter, new SnapshotScheduler(volume, taker, deleter),
             Restorer.For(volume, directories, space, new RestoreClient(volume, requests.Run, RestoreStep))));
     }
 }

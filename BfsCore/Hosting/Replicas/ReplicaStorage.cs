@@ -223,7 +223,7 @@ internal sealed class ReplicaStorage : IDisposable
                 }
             });
         }
-        else if (Saver.Idle.HasBegun && _log.ReplayBytes > LongLogBytes)
+        else if (Saver.Idle.HasBegun && (_log.ReplayBytes > LongLogBytes || Saver.Space.HasSpaceToReturn))
         {
             replica.ReachCheckpoint();
         }

@@ -151,6 +151,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
                     CheckpointBecameStable = _storage.OnStable,
                     HoldsCheckpointsBack = _saver.MustWaitForSave,
                     UnsavedRoomBytes = _saver.UnsavedRoomBytes,
+                    HasRoomForLargeStep = () => _saver.Space.HasRoomForLargeStep,
                     StateTransferred = _ => _damage.OnTransferred(),
                     DamagedPageFound = _damage.OnDamagedPage,
                     StateDistrusted = _storage.OnDistrusted,

@@ -23,10 +23,14 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     private const int LongLogFactor = 4;
     private const int LogPacingFactor = 6;
 
-    /// <summary>
-    /// Removed files take no memory, and larger saves punch fewer holes, so their bytes count only 1/n.
-    /// </summary>
+    /// <summary>Larger saves punch fewer holes, so the bytes of removed files count only 1/n towards one.</summary>
     private const int ClearedPart = 4;
+
+    /// <summary>A cleared page takes 1/n of its size in memory: in undo records, and in the journal's table.</summary>
+    private const int ClearedMemoryPart = 32;
+
+    /// <summary>Large steps of background work pause well before writers do.</summary>
+    private const int LargeStepFactor = 2;
 
     // The service's usage as of the image on disk, and as of the save in progress.
     private long? _usedOnDisk;
@@ -45,18 +49,29 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     private long SaveThresholdBytes =>
         Math.Min(Math.Max(FreeBytes / UnsavedPart, MinThresholdBytes), host.SaveAfterBytes);
 
+    private long ClearedMemoryBytes => file.ClearedBytes / ClearedMemoryPart;
+
+    private long UnsavedMemoryBytes => file.UnsavedBytes + ClearedMemoryBytes;
+
     public bool IsSaveDue => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > SaveThresholdBytes || IsLogLong;
+
+    /// <summary>A save would return so much space that it is worth a checkpoint on an idle drive.</summary>
+    public bool HasSpaceToReturn => file.ClearedBytes > SaveThresholdBytes / ClearedPart;
+
+    /// <summary>Whether the saves keep up with the pages that background work clears.</summary>
+    public bool HasRoomForLargeStep =>
+        ClearedMemoryBytes < LargeStepFactor * SaveThresholdBytes && UnsavedRoomBytes > 0;
 
     /// <summary>It is time to rotate the log.</summary>
     public bool IsLogLong => votes?.Bytes > LongLogFactor * SaveThresholdBytes;
 
     /// <summary>How much more may be unsaved before paced requests wait for the save in progress.</summary>
-    public long UnsavedRoomBytes => Math.Min((PacingFactor * SaveThresholdBytes) - file.UnsavedBytes,
+    public long UnsavedRoomBytes => Math.Min((PacingFactor * SaveThresholdBytes) - UnsavedMemoryBytes,
         (LogPacingFactor * SaveThresholdBytes) - (votes?.Bytes ?? 0));
 
     /// <summary>So much is unsaved that checkpoints must wait for the save in progress.</summary>
     public bool NeedsBackpressure =>
-        file.UnsavedBytes > BackpressureFactor * SaveThresholdBytes
+        UnsavedMemoryBytes > BackpressureFactor * SaveThresholdBytes
         || votes?.Bytes > BackpressureFactor * SaveThresholdBytes;
 
     /// <summary>How much the service may use, as far as this disk is concerned.</summary>

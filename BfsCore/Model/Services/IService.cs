@@ -67,6 +67,9 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
         get => field == 0 ? TimeNanos : field;
         init;
     }
+
+    /// <summary>This step of background work may clear thousands of pages: the replicas' saves keep up.</summary>
+    internal bool IsLargeStep { get; init; }
 }
 
 /// <summary>

@@ -158,11 +158,13 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
     public SeqNum OldestNeeded(SeqNum stable)
     {
         SeqNum keepFrom = stable;
+        // Before a save punches cleared pages, it copies them for each earlier checkpoint that is held.
+        long copies = pages.CopiesHeld + pages.ClearedPages;
         for (int i = 0; i < core.N; i++)
         {
             if (_pinnedUntilMicros[i] > core.NowMicros && _pinned[i] < keepFrom
                 && stable - _pinned[i] < (long)MaxPinnedCheckpoints * core.Config.CheckpointPeriod
-                && pages.CopiesHeld < MaxPinnedCopies)
+                && copies < MaxPinnedCopies)
             {
                 keepFrom = _pinned[i];
             }

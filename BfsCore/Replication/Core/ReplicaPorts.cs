@@ -15,6 +15,7 @@ internal sealed class HostCallbacks
     public Action<MemberChange>? MembersChanged { get; set; }
     public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
     public Func<long> UnsavedRoomBytes { get; set; } = () => long.MaxValue;
+    public Func<bool> HasRoomForLargeStep { get; set; } = () => true;
     public int CreditUnitBytes { get; set; } = FlowLimits.UnitBytes;
     public bool ServiceGrows { get; set; } = true;
 }

@@ -41,6 +41,9 @@ public sealed class ReplyTable
         public long ClockNanos;
         public long ElapsedNanos;
         public long GrownBytes;
+
+        // Zero before version 9.
+        public LargeStepTurns LargeSteps;
     }
 
     /// <summary>
@@ -159,6 +162,8 @@ public sealed class ReplyTable
         get => _region.Get<Header>(0).GrownBytes;
         set => _region.Modify<Header>(0).GrownBytes = value;
     }
+
+    internal ref LargeStepTurns ChangeLargeSteps() => ref _region.Modify<Header>(0).LargeSteps;
 
     public Recovery LastRecovery(ReplicaId replica) =>
         _region.Get<Recovery>(RecoveriesAt + (replica.Value * RecoveryBytes));

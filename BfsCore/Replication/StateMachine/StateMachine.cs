@@ -308,15 +308,18 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         && service.HasChoresIn(
             new ExecutionContext { Version = version, Clients = members.InForce.Clients, ClockNanos = clockNanos });
 
+    /// <summary>Whether the current batch executes under a version with one of the engine's features.</summary>
+    public bool BatchHas(int feature) => _version >= feature;
+
     /// <summary>Runs a step of background work, if the current batch's version supports it.</summary>
     /// <returns>Whether it did any.</returns>
     /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
-    public bool DoBackgroundWork()
+    public bool DoBackgroundWork(bool isLarge)
     {
         bool does = HasBackgroundWorkIn(_version, _time.Clock);
         if (does)
         {
-            ExecuteOrdered(default, null, default);
+            ExecuteOrdered(default, null, default, isLarge);
         }
         return does;
     }
@@ -329,7 +332,8 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     private bool IsRefused(ClientInfo rights, int version) => rights.IsRevoked
         || (!rights.Exists && config.HasAdministrators && version >= ProtocolFeatures.RefusesNonMembers);
 
-    private int ExecuteOrdered(ClientId client, ClientInfo? rights, ReadOnlySpan<byte> operation)
+    private int ExecuteOrdered(ClientId client, ClientInfo? rights, ReadOnlySpan<byte> operation,
+        bool isLargeStep = false)
     {
         int length = service.Execute(new ExecutionContext(client, _time.Logical, ReadOnly: false, Parts: leases.Parts)
         {
@@ -339,6 +343,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
             Rights = rights,
             Clients = rights is null ? members.InForce.Clients : null,
             Version = _version,
+            IsLargeStep = isLargeStep,
         }, operation, _result);
         if (pages.IsDamaged)
         {

@@ -7,8 +7,9 @@ namespace BfsCore.Replication;
 /// ordered when its own limit has changed much. These requests also drive the service's background work, which no
 /// client asks for, and serve health checks as probes.
 /// </summary>
-internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inbox, StateMachine machine,
-    LeaseTable leases, SystemRequests requests, Proposer proposer) : ISystemOperation
+internal sealed class SpaceOperation(ReplicaId id, Quorums quorums, ReplicaClock clock, Inbox inbox,
+    HostCallbacks host, StateMachine machine, LeaseTable leases, SystemRequests requests, Proposer proposer)
+    : ISystemOperation
 {
     /// <summary>A change is reported if it exceeds both so many bytes and an eighth of the free space.</summary>
     private const long MinChangeBytes = 4 << 20;
@@ -19,8 +20,11 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
 
     private const long RetryMicros = 200_000;
 
-    /// <summary>Between one replica's requests for background work, which so takes a few percent of the time.</summary>
+    /// <summary>Between one replica's requests for background work, which so leaves most time to clients.</summary>
     private const long BackgroundWorkMicros = 50_000;
+
+    /// <summary>Added after a request has found its batch's large step taken, so that the replicas alternate.</summary>
+    private const long StaggerMicros = BackgroundWorkMicros / 4;
 
     /// <summary>Between one replica's probes: anybody can ask for them.</summary>
     private const long ProbeMicros = 250_000;
@@ -52,6 +56,10 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
 
     private bool HasBackgroundWork => machine.TryRead(m => m.HasBackgroundWorkAt(clock.Now.WallNanos));
 
+    private bool HasLargeSteps => machine.TryRead(static m => m.Replies.Version) >= ProtocolFeatures.LargeSteps;
+
+    private bool WantsLargeStep => HasLargeSteps && HasBackgroundWork && host.HasRoomForLargeStep();
+
     /// <summary>Whether a limit differs enough from the last reported one.</summary>
     /// <param name="reported">Null if there is none: then there is room for the whole state.</param>
     /// <param name="limitBytes">Is clamped to the size of the state.</param>
@@ -78,7 +86,7 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
             machine.Region?.SizeBytes ?? machine.Settings.SizeBytes);
         if (requests.MayWrite && (changed || (DeadlineMicros == long.MaxValue && HasBackgroundWork)))
         {
-            WriteRequest(limitBytes);
+            WriteRequest(limitBytes, WantsLargeStep);
         }
     }
 
@@ -88,7 +96,7 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
         if (CanProbe && DeadlineMicros == long.MaxValue
             && (_request.Counter == 0 || clock.Micros - _requestedAt.Micros >= ProbeMicros))
         {
-            WriteRequest(ExecutedLimitBytes ?? NoLimit);
+            WriteRequest(ExecutedLimitBytes ?? NoLimit, asksForLargeStep: false);
         }
     }
 
@@ -107,7 +115,7 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
             {
                 return null;
             }
-            WriteRequest(limitBytes);
+            WriteRequest(limitBytes, WantsLargeStep);
         }
         DeadlineMicros = clock.Micros + RetryMicros;
         // Replaying a request of an earlier process starts the timer too.
@@ -118,7 +126,9 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
 
     public void Admit(in Request request, ReplicaId from)
     {
-        if (machine.IsWhole && request.Timestamp <= machine.Replies.SpaceOf(from).Counter)
+        // A primary of an earlier build would not order it, and be blamed for that.
+        bool isOfLaterVersion = SpaceRequest.AsksForLargeStep(request.Operation) && !HasLargeSteps;
+        if (isOfLaterVersion || (machine.IsWhole && request.Timestamp <= machine.Replies.SpaceOf(from).Counter))
         {
             inbox.Drop(DropReason.Stale, from);
             return;
@@ -128,27 +138,36 @@ internal sealed class SpaceOperation(ReplicaId id, ReplicaClock clock, Inbox inb
 
     public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
     {
-        if (request.Timestamp <= machine.Replies.SpaceOf(from).Counter)
+        bool asksForLargeStep = SpaceRequest.AsksForLargeStep(request.Operation);
+        if (request.Timestamp <= machine.Replies.SpaceOf(from).Counter
+            || (asksForLargeStep && !machine.BatchHas(ProtocolFeatures.LargeSteps)))
         {
             return;
         }
         bool isValid = SpaceRequest.TryParse(request.Operation, out long limitBytes);
         BfsAssert.That(isValid);
         machine.Replies.StoreSpace(from, new ReplyTable.Space(request.Timestamp, limitBytes));
-        if (machine.DoBackgroundWork())
+        (bool isLarge, long pauseMicros) = (false, BackgroundWorkMicros);
+        if (asksForLargeStep)
+        {
+            ref LargeStepTurns turns = ref machine.Replies.ChangeLargeSteps();
+            pauseMicros += turns.IsTakenIn(seq) ? StaggerMicros : 0;
+            isLarge = turns.TryTake(from, seq, quorums.Quorum);
+        }
+        if (machine.DoBackgroundWork(isLarge))
         {
             leases.Executed(LeaseTable.NoClient);
         }
         if (from == id)
         {
-            DeadlineMicros = Math.Min(DeadlineMicros, clock.Micros + BackgroundWorkMicros);
+            DeadlineMicros = Math.Min(DeadlineMicros, clock.Micros + pauseMicros);
         }
     }
 
-    private void WriteRequest(long limitBytes)
+    private void WriteRequest(long limitBytes, bool asksForLargeStep)
     {
         Span<byte> operation = stackalloc byte[SpaceRequest.SizeBytes];
-        SpaceRequest.Write(operation, limitBytes);
+        SpaceRequest.Write(operation, limitBytes, asksForLargeStep);
         (_request, _requestedLimitBytes, DeadlineMicros) = (requests.Write(operation), limitBytes, clock.Micros);
         _requestedAt = (clock.Micros, machine.LastCommitted);
     }

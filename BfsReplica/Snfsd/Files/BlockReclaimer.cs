@@ -2,8 +2,8 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// Frees blocks incrementally, so that removing or truncating a file takes bounded time whatever its size. The blocks
-/// that an operation leaves go on a list in the state (<see cref="DeferredFree"/>). Later operations spend up to a
-/// tenth of the time on that list, or more if they need the space.
+/// that an operation leaves go on a list in the state (<see cref="DeferredFree"/>). Background work frees them.
+/// Later operations spend up to a tenth of the time on that list too, or more if they need the space.
 /// </summary>
 internal sealed class BlockReclaimer(Volume volume)
 {
@@ -46,7 +46,11 @@ internal sealed class BlockReclaimer(Volume volume)
     public void Step(long elapsedNanos)
     {
         volume.ChangeSuper().LastFreedNanos = elapsedNanos;
-        FreeDeferred(MaxPerOperation);
+        do
+        {
+            FreeDeferred(MaxPerOperation);
+        }
+        while (HasDeferred && volume.MayFreeMore);
     }
 
     /// <summary>Removes a file's blocks from an index on. Those beyond the allowance are deferred.</summary>
@@ -108,6 +112,8 @@ internal sealed class BlockReclaimer(Volume volume)
             {
                 volume.ChangeSuper().FirstDeferred = entry.Next;
                 volume.FreeSystemBlock(block);
+                // For the owner's inode.
+                volume.Freeing?.Charge(FreeingBudget.CostOfRead);
                 left--;
             }
             CountFreed(before, (uint)(max - left));

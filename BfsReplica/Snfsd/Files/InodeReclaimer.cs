@@ -23,8 +23,13 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     private const int MaxExpired = 4;
     private const int MaxEvicted = 1000;
 
+    /// <summary>Between background checks for expired files. They keep the agreed time running too.</summary>
+    private const long ExpiryCheckNanos = 5 * Timestamps.NanosPerSecond;
+
     /// <summary>Orphans freed by one operation; the client repeats it for the rest.</summary>
     private const int MaxReleased = 1000;
+
+    private bool HasRetained => (volume.Super.Unclaimed.First | volume.Super.Claimed.First) != 0;
 
     /// <summary>
     /// A client may have files open from now on. Remembering the last two is enough to know, for any client, when the
@@ -104,7 +109,7 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     public void FreeExpired(long nowNanos)
     {
         ref readonly Superblock super = ref volume.Super;
-        for (int i = 0; (super.Unclaimed.First | super.Claimed.First) != 0; i++)
+        for (int i = 0; HasRetained; i++)
         {
             bool isShort = super.InodesFree < MinFreeInodes
                 || volume.Zones.FreeIn(Reach.Wide) + volume.Space.BlocksBeingFreed < Volume.ReservedBlocks
@@ -125,10 +130,55 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
             {
                 return;
             }
-            ref Inode inode = ref volume.ChangeInode(victim);
-            orphans.Remove(inode);
-            Free(victim, ref inode);
+            FreeRetained(victim);
         }
+    }
+
+    /// <param name="clockNanos">0 if the time is not known.</param>
+    public bool IsExpiryDue(int version, long clockNanos) => Feature.BackgroundExpiry.IsIn(version) && clockNanos != 0
+        && HasRetained && clockNanos - volume.Super.ExpiryCheckedNanos is < 0 or >= ExpiryCheckNanos;
+
+    /// <summary>One step of background work: frees retained files that have expired.</summary>
+    public void Step(long elapsedNanos, long clockNanos)
+    {
+        if (volume.Has(Feature.BackgroundExpiry) && HasRetained)
+        {
+            volume.ChangeSuper().ExpiryCheckedNanos = TryFreeAllExpired(elapsedNanos) ? clockNanos : 0;
+        }
+    }
+
+    /// <returns>False if the next step can free more.</returns>
+    private bool TryFreeAllExpired(long nowNanos)
+    {
+        for (int freed = 0; FirstExpired(nowNanos) is not 0 and var number && MayFree(); freed++)
+        {
+            if ((freed >= MaxExpired && !volume.MayFreeMore) || !budget.TryFreeFile())
+            {
+                return false;
+            }
+            volume.Freeing?.Charge(FreeingBudget.CostOfRead);
+            blocks.GrantAllowance(isBatched: false);
+            FreeRetained(number);
+        }
+        return true;
+    }
+
+    /// <returns>0 if there is none.</returns>
+    private uint FirstExpired(long nowNanos)
+    {
+        ref readonly Superblock super = ref volume.Super;
+        if (IsDue(super.Unclaimed.First, mustEvict: false, nowNanos))
+        {
+            return super.Unclaimed.First;
+        }
+        return IsDue(super.Claimed.First, mustEvict: false, nowNanos) ? super.Claimed.First : 0;
+    }
+
+    private void FreeRetained(uint number)
+    {
+        ref Inode inode = ref volume.ChangeInode(number);
+        orphans.Remove(inode);
+        Free(number, ref inode);
     }
 
     /// <summary>Whether there is space to free a nameless file, whose blocks may be in a snapshot.</summary>

@@ -8,8 +8,11 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class SnapshotDeleter(Volume volume)
 {
-    /// <summary>Versions per step. Each may lie on a page of its own, which may have to be read from disk.</summary>
-    private const int MaxPerStep = 512;
+    /// <summary>Versions per round. Each may lie on a page of its own, which may have to be read from disk.</summary>
+    private const int MaxPerRound = 512;
+
+    /// <summary>For a round's work on the catalog.</summary>
+    private const int CostOfRound = 64;
 
     private SnapshotCatalog Catalog => volume.Catalog;
 
@@ -44,11 +47,22 @@ internal sealed class SnapshotDeleter(Volume volume)
         Delete(place, clockNanos);
     }
 
+    /// <summary>One round, or several in a large step.</summary>
     public void Step()
+    {
+        do
+        {
+            RunRound();
+            volume.Freeing?.Charge(CostOfRound);
+        }
+        while (IsDue && volume.MayFreeMore);
+    }
+
+    private void RunRound()
     {
         if (volume.Super.Snapshots.IsDeleting)
         {
-            int left = MaxPerStep;
+            int left = MaxPerRound;
             volume.ChangeSuper().Snapshots.IsDeleting = !(TryFreeDeleted(ref left) && TryCount(ref left));
         }
         else if (IsDue)
@@ -57,7 +71,7 @@ internal sealed class SnapshotDeleter(Volume volume)
             ref SnapshotState state = ref volume.ChangeSuper().Snapshots;
             Annex.Free(volume, AnnexPage.RestoreNotes);
             state.Catalog.Free(volume, int.MaxValue);
-            state.Versions.Free(volume, MaxPerStep);
+            state.Versions.Free(volume, MaxPerRound);
         }
     }
 
@@ -94,6 +108,7 @@ internal sealed class SnapshotDeleter(Volume volume)
             Catalog.Change(place).FirstDead = volume.Versions[page].NextDead;
             if (volume.Versions[page].ContentBirth < olderEnd)
             {
+                volume.Freeing?.ChargePage(page);
                 volume.Shared.AddDead(page, older, oldestEnd);
             }
             else
@@ -117,6 +132,7 @@ internal sealed class SnapshotDeleter(Volume volume)
             ref Snapshot snapshot = ref Catalog.Change(place);
             for (; left > 0 && snapshot.Uncounted != 0; left--)
             {
+                volume.Freeing?.ChargePage(snapshot.Uncounted);
                 ref readonly PageVersion version = ref volume.Versions[snapshot.Uncounted];
                 if (version.ContentBirth >= olderEnd)
                 {

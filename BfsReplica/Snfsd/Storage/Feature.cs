@@ -113,6 +113,12 @@ internal enum Feature
 
     /// <summary>The reserve of snapshots reduces the drive's size, and does not count as used.</summary>
     ReserveIsNotUsed = 9,
+
+    /// <summary>A step that the engine marks as large frees more; see <see cref="FreeingBudget"/>.</summary>
+    LargeSteps = 9,
+
+    /// <summary>Background work frees retained files that have expired.</summary>
+    BackgroundExpiry = 9,
 }
 
 /// <summary>

@@ -60,6 +60,7 @@ internal sealed class SharedPages(Volume volume, VersionTable versions, Snapshot
     {
         if (versions[page].Origin != 0)
         {
+            volume.Freeing?.ChargePage(versions[page].Origin);
             versions.RemoveCopy(page);
         }
         versions.Change(page).NextDead = 0;

@@ -132,6 +132,9 @@ internal struct Superblock
     /// <summary>The page has room for a few more numbers. Anything larger belongs in the annex.</summary>
     public InlineArray8<long> Annex;
 
+    /// <summary>The date at which background work last found no retained file to free; 0: some are left.</summary>
+    public long ExpiryCheckedNanos;
+
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;
 

@@ -196,6 +196,12 @@ internal sealed class Volume
     /// <summary>Set for each request.</summary>
     public OwnDelegation Own { get; set; }
 
+    /// <summary>Set for each request; null unless that is a large step of background work.</summary>
+    public FreeingBudget? Freeing { get; set; }
+
+    /// <summary>Whether this is a large step, and it may go on.</summary>
+    public bool MayFreeMore => Freeing is { IsSpent: false };
+
     /// <summary>Notified before each inode is changed; null while there are no quotas.</summary>
     public QuotaUsage? Usage { get; set; }
 
@@ -423,6 +429,7 @@ internal sealed class Volume
         long page = _layout.PageOfBlock(number);
         if (Shared.IsShared(page))
         {
+            Freeing?.ChargePage(page);
             Shared.Hold(page);
         }
         else
@@ -433,6 +440,7 @@ internal sealed class Volume
 
     public void FreeSystemBlock(long number)
     {
+        Freeing?.ChargePage(_layout.PageOfBlock(number));
         Zones.Free(number);
         if (ClearsFreed)
         {

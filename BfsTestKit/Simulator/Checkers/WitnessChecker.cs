@@ -77,6 +77,7 @@ internal sealed class WitnessChecker
                 Version = next.Version,
                 ClockNanos = next.ClockNanos,
                 ElapsedNanos = next.ElapsedNanos,
+                IsLargeStep = next.IsLargeStep,
             }, next.Operation, _result);
             if (ordered.TryGetValue(Key(next.Operation), out HistoryEntry? entry))
             {

@@ -5,7 +5,7 @@ namespace BfsSim.Checkers;
 
 /// <summary>An operation as replicas executed it.</summary>
 internal readonly record struct WitnessedOperation(ClientId Client, long TimeNanos, byte[] Operation,
-    long? SpaceLimit = null, int Version = 0, long ClockNanos = 0, long ElapsedNanos = 0);
+    long? SpaceLimit = null, int Version = 0, long ClockNanos = 0, long ElapsedNanos = 0, bool IsLargeStep = false);
 
 /// <summary>
 /// The order in which replicas executed operations, of batches that committed. Agreed time grows with every batch, so
@@ -35,7 +35,8 @@ internal sealed class WitnessLog
         a.Count == b.Count && a.Zip(b).All(pair => Same(pair.First, pair.Second));
 
     private static bool Same(WitnessedOperation a, WitnessedOperation b) => a.Client == b.Client
-        && a.SpaceLimit == b.SpaceLimit && a.Version == b.Version && a.Operation.AsSpan().SequenceEqual(b.Operation);
+        && a.SpaceLimit == b.SpaceLimit && a.Version == b.Version && a.IsLargeStep == b.IsLargeStep
+        && a.Operation.AsSpan().SequenceEqual(b.Operation);
 }
 
 /// <summary>A service whose ordered executions are written down.</summary>
@@ -59,7 +60,7 @@ internal sealed class WitnessedService(IService inner, WitnessLog log, int repli
                 _batch = [];
             }
             _batch.Add(new WitnessedOperation(context.Client, context.TimeNanos, operation.ToArray(),
-                context.SpaceLimit, context.Version, context.ClockNanos, context.ElapsedNanos));
+                context.SpaceLimit, context.Version, context.ClockNanos, context.ElapsedNanos, context.IsLargeStep));
         }
         return base.Execute(context, operation, result);
     }

@@ -310,6 +310,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
             CheckpointBecameStable = OnStable,
             HoldsCheckpointsBack = storage.Saver.MustWaitForSave,
             UnsavedRoomBytes = storage.Saver.UnsavedRoomBytes,
+            HasRoomForLargeStep = () => storage.Saver.Space.HasRoomForLargeStep,
             CreditUnitBytes = _options.CreditUnitBytes,
             ServiceGrows = CanGrow,
             StateDistrusted = storage.OnDistrusted,

@@ -37,6 +37,7 @@ internal sealed class FileSuite : ServiceSuite
     {
         Check(simulation, _log.Order, withState: true);
         simulation.Tally.Add("chores of the service", _log.Order.Count(o => o.Operation.Length == 0));
+        simulation.Tally.Add("large steps of the service", _log.Order.Count(o => o.IsLargeStep));
         if (simulation.Options.LyingClients == nameof(LateMount))
         {
             HashSet<int> correct = [.. simulation.Clients.Select(c => c.Client.Id.Value)];

@@ -160,6 +160,9 @@ internal sealed class TestVolume : IDisposable
     /// <summary>Runs one step of background work.</summary>
     public void DoBackgroundWork() => ExecuteWithoutClient([]);
 
+    /// <summary>The same while the replicas' saves keep up.</summary>
+    public void DoLargeStep() => ExecuteWithoutClient([], isLargeStep: true);
+
     /// <summary>As if the administrators had signed it.</summary>
     public void Command(DriveCommand command) => ExecuteWithoutClient(command.Encode());
 
@@ -174,11 +177,12 @@ internal sealed class TestVolume : IDisposable
         DoBackgroundWork();
     }
 
-    private void ExecuteWithoutClient(byte[] operation)
+    private void ExecuteWithoutClient(byte[] operation, bool isLargeStep = false)
     {
         Parts.Clear();
         _time++;
-        Service.Execute(Context with { Parts = Parts, Clients = Clients }, operation, _result);
+        Service.Execute(Context with { Parts = Parts, Clients = Clients, IsLargeStep = isLargeStep }, operation,
+            _result);
     }
 
     private ExecutionContext Context => new(default, _time, ReadOnly: false)

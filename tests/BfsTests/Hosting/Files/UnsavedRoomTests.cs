@@ -57,4 +57,32 @@ public sealed class UnsavedRoomTests
             logged = storage.Saver.Votes.Bytes;
         }
     }
+
+    [Fact]
+    public void Cleared_pages_end_large_steps_first_then_credit_and_then_checkpoints()
+    {
+        const int Pages = 300;
+        using var directory = new TempDirectory();
+        using StateFile file = StateFile.Open(directory.Path, Pages * PagedState.PageBytes);
+        file.State.Modify(0, Pages * PagedState.PageBytes).Fill(1);
+        file.State.TakeCheckpoint(new SeqNum(1));
+        file.Save(new SeqNum(1));
+        var host = new StorageHost(SystemStorage.Instance, directory.Path, () => 1L << 40, PagedState.PageBytes);
+        var space = new SpaceWatch(host, file, votes: null, libraryBytes: 0);
+        long cleared = 0;
+
+        Assert.Equal(1, ClearUntil(() => space.HasSpaceToReturn));
+        Assert.Equal(64, ClearUntil(() => !space.HasRoomForLargeStep));
+        Assert.Equal(128, ClearUntil(() => space.UnsavedRoomBytes <= 0));
+        Assert.Equal(257, ClearUntil(() => space.NeedsBackpressure));
+
+        long ClearUntil(Func<bool> isReached)
+        {
+            for (; cleared < Pages && !isReached(); cleared++)
+            {
+                file.State.ClearPage(cleared * PagedState.PageBytes);
+            }
+            return cleared;
+        }
+    }
 }
