@@ -220,6 +220,13 @@ public sealed class Replica : IServerEngine
         set => _core.Host.ServiceGrows = value;
     }
 
+    /// <summary>The host scrubs the state, and calls <see cref="NoteScrubbed"/>; the engine then does not.</summary>
+    internal bool HostScrubs
+    {
+        get => _core.Host.Scrubs;
+        set => _core.Host.Scrubs = value;
+    }
+
     /// <inheritdoc cref="StateMachine.Region"/>
     internal StateRegion? Region => _parts.Machine.Region;
 
@@ -354,6 +361,16 @@ public sealed class Replica : IServerEngine
 
     /// <summary>As <see cref="RejoinSilently"/>, with a log that may lack any amount of what was durable.</summary>
     internal void RejoinAsBlank() => _core.Mode.BecomeBlank();
+
+    /// <summary>The host has checked so many pages, and marked the damaged ones. Their repair begins.</summary>
+    internal void NoteScrubbed(int pages)
+    {
+        Counters.PagesScrubbed += pages;
+        if (_pages.IsDamaged)
+        {
+            _scheduler.Settle();
+        }
+    }
 
     /// <summary>An idle primary fills the log to the next checkpoint, whose image leaves nothing to replay.</summary>
     internal void ReachCheckpoint() => _parts.Proposer.OfferBatchesToCheckpoint();

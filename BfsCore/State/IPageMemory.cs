@@ -23,6 +23,11 @@ internal unsafe interface IPageMemory : IDisposable
     /// <summary>A page is about to be read, perhaps as one of a sequence. Only a hint.</summary>
     void BeforeReading(long page) { }
 
+    /// <summary>
+    /// One bit for each of at most 64 pages whose memory is no longer the file's, whoever has written to it.
+    /// </summary>
+    ulong FindPrivate(long firstPage, int count) => 0;
+
     /// <summary>Replaces an unreadable page by zeros, in memory only.</summary>
     void ReplaceUnreadable(long page);
 

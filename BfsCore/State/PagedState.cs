@@ -48,6 +48,7 @@ public sealed unsafe class PagedState : IDisposable
         _verifier = memory.Image is null ? null : new ImageVerifier(memory, _tree, _checkpoints, _unsaved);
         _reader = new CheckpointReader(memory, _tree, _epoch, _checkpoints, _unsaved, _verifier);
         _repair = new StateRepair(memory, _tree, _hasher, _checkpoints, _unsaved, _verifier);
+        Audit = new PageAudit(memory, _tree, _checkpoints, _unsaved, _verifier);
     }
 
     /// <summary>The capacity. It is local to a replica: no digest depends on it.</summary>
@@ -410,6 +411,9 @@ public sealed unsafe class PagedState : IDisposable
 
     /// <inheritdoc cref="CheckpointReader.FirstDamaged"/>
     internal int FirstDamaged(ReadOnlySpan<long> pages) => _reader.FirstDamaged(pages);
+
+    /// <summary>Only for a state with an image.</summary>
+    internal PageAudit Audit { get; }
 
     /// <summary>Marks a page that scrubbing has found damaged.</summary>
     internal void NoteDamaged(long page) => _memory.MarkDamaged(page);

@@ -261,6 +261,10 @@ internal sealed class Simulation : ISimulation
             }
             foreach (ReplicaNode node in _replicas)
             {
+                if (node.IsChecking)
+                {
+                    return false;
+                }
                 if (!IsCorrect(node))
                 {
                     continue;

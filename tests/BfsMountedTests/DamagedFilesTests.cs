@@ -93,11 +93,13 @@ public sealed class DamagedFilesTests : ClusterTest
     [Trait("Category", "Long")]
     public void A_replica_that_cannot_read_its_memory_any_more_starts_again_and_repairs_itself()
     {
-        string drive = Filled(bytes: 4_000_000);
+        // Scrubbing would find the damage without touching the memory.
+        string drive = Filled(bytes: 4_000_000, scrubPagesPerSecond: 0);
         Bfs("replica", "start", $"{Victim}");
         int? before = Cluster.PidOf(Victim);
         // An access to a mapping beyond the end of its file raises the same signal.
         Cluster.Work(Cluster.Home, $"truncate -s 1M replica-{Victim}/state.image");
+        Cluster.Work(drive, "echo more > file; sync file");
         ClusterFixture.WaitFor(() => Cluster.PidOf(Victim) is { } pid && pid != before);
         ClusterFixture.WaitFor(() => Replica(Victim).GetProperty("reachable").GetBoolean()
             && StateOf(Victim) is { Fetched: > 0 });

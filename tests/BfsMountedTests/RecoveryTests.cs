@@ -15,7 +15,10 @@ namespace BfsTests.Mounted;
 public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
 {
     private static readonly string[] s_phases =
-        ["save state", "verify program", "reboot", "restore state", "estimation", "request", "check and fetch"];
+    [
+        "save state", "verify program", "reboot", "restore state", "estimation", "request", "check and fetch",
+        "check all pages",
+    ];
 
     private Process? _work;
 
@@ -79,7 +82,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
             Assert.Equal(("operator", "recovered", null), (record.Cause, record.Outcome, record.Error));
             Assert.Equal(s_phases, record.Phases.Select(p => p.Name));
             Assert.True(record.StateSaved);
-            Assert.InRange(record.MemoryPagesChecked, 1000, long.MaxValue);
+            Assert.InRange(record.PagesChecked, 1000, long.MaxValue);
             Assert.Equal(0, record.PagesCorrupt);
             Assert.InRange(record.RequestSeq, 1, record.Point);
             Assert.InRange(record.Bound, 1, record.Point);
@@ -123,6 +126,29 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         Assert.InRange(saved / (8 + 4096), record.PagesCorrupt, 2 * record.PagesCorrupt);
         Assert.Equal(before, Cluster.Work(drive, "cat d/* | sha256sum"));
         Cluster.PassCheckpoint(drive);
+    }
+
+    /// <summary>Nobody reads the file, and scrubbing is turned off.</summary>
+    [Fact]
+    [Trait("Category", "Long")]
+    public void Damage_on_disk_is_named_and_repaired_while_the_replica_serves()
+    {
+        Cluster.Init("--size", "64M");
+        Cluster.Configure(config => config with { ScrubPagesPerSecond = 0 });
+        Bfs("cluster", "start");
+        string drive = Cluster.Mount();
+        Cluster.Work(drive, "yes needle | head -c 2000000 > file; sync .");
+        Cluster.PassCheckpoint(drive);
+        Bfs("replica", "stop", "2");
+        Cluster.Work(Cluster.Files.Replica(new ReplicaId(2)), """
+            at=$(grep -abo -m 100000 needle state.image | tail -1 | cut -d: -f1)
+            printf N | dd of=state.image bs=1 seek=$at conv=notrunc status=none
+            """);
+        Bfs("replica", "start", "2");
+        Assert.Contains("(/file)", Bfs("recover", "2"));
+        Assert.Equal(1, Assert.Single(Records(2)).PagesCorrupt);
+        Bfs("recover", "2");
+        Assert.Equal(0, Records(2)[1].PagesCorrupt);
     }
 
     /// <summary>

@@ -410,11 +410,18 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         }
     }
 
+    /// <param name="timeout">How long the monitor may report no progress.</param>
     private async Task<MonitorLine?> SendAsync(ReplicaId id, MonitorCommand command, Action<MonitorLine> onLine,
         TimeSpan timeout)
     {
         using var ending = new CancellationTokenSource(timeout);
-        return await MonitorConnection.SendAsync(directory.MonitorSocket(id), command, onLine, ending.Token)
+        return await MonitorConnection.SendAsync(directory.MonitorSocket(id), command, OnLine, ending.Token)
             .ConfigureAwait(false);
+
+        void OnLine(MonitorLine line)
+        {
+            ending.CancelAfter(timeout);
+            onLine(line);
+        }
     }
 }

@@ -24,7 +24,7 @@ internal static class RecoveryCommands
             Description = "Recover it even if another replica is recovering or missing; the drive may hang meanwhile"
         };
         var command = new Command("recover", "Recover one of this machine's replicas: restart it with verified program "
-            + "files and new keys, then compare its state with the others' and repair it. The drive stays usable. "
+            + "files and new keys, then check and repair all of its state while it serves. The drive stays usable. "
             + "Ctrl-C stops watching, not the recovery.")
         {
             Cli.ReplicaArgument(), Cli.ClusterOption(), force,

@@ -10,12 +10,14 @@ namespace BfsClient.Commands.Replicas;
 /// <summary>Shows a recovery's phases as they begin: with a spinner at a terminal, otherwise as plain lines.</summary>
 internal static class RecoveryProgress
 {
+    private static readonly TimeSpan PlainInterval = TimeSpan.FromSeconds(10);
+
     public static MonitorLine? Show(ReplicaId id, Func<Action<MonitorLine>, MonitorLine?> run)
     {
         var watch = Stopwatch.StartNew();
         if (Console.IsOutputRedirected)
         {
-            return run(line => Output.Say(Line(watch, line.Text ?? line.Phase ?? "")));
+            return ShowPlain(watch, run);
         }
         return AnsiConsole.Status().Start($"recovering replica {id.Value} ...", context =>
         {
@@ -35,7 +37,24 @@ internal static class RecoveryProgress
                     phase = next;
                     context.Status($"recovering replica {id.Value}: {UserText.Markup(phase)} ...");
                 }
+                if (line.Progress is { } progress)
+                {
+                    context.Status($"recovering replica {id.Value}: {UserText.Markup($"{phase}, {progress}")} ...");
+                }
             });
+        });
+    }
+
+    private static MonitorLine? ShowPlain(Stopwatch watch, Func<Action<MonitorLine>, MonitorLine?> run)
+    {
+        TimeSpan said = default;
+        return run(line =>
+        {
+            if (line.Progress is null || watch.Elapsed - said >= PlainInterval)
+            {
+                said = watch.Elapsed;
+                Output.Say(Line(watch, line.Text ?? line.Phase ?? line.Progress ?? ""));
+            }
         });
     }
 

@@ -67,7 +67,7 @@ internal static class RecoveryReportText
         }
         if (record.Alarm)
         {
-            yield return "ALARM: it took longer than recoveryAlarmSeconds allows";
+            yield return "ALARM: it stood still for longer than recoveryAlarmSeconds allows";
         }
     }
 

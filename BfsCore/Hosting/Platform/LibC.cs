@@ -20,6 +20,8 @@ internal static unsafe partial class LibC
     public const int MadvFree = 8;
     public const int MadvHugePage = 14;
     public const int MadvPopulateRead = 22;
+    public const int FadvRandom = 1;
+    public const int FadvDontNeed = 4;
     public const int RemapMayMove = 1;
     public const int RemapFixed = 2;
     public const int RemapDontUnmap = 4;
@@ -54,6 +56,9 @@ internal static unsafe partial class LibC
 
     [LibraryImport("libc", EntryPoint = "madvise", SetLastError = true)]
     public static partial int Advise(void* address, nuint length, int advice);
+
+    [LibraryImport("libc", EntryPoint = "posix_fadvise")]
+    public static partial int AdviseFile(SafeFileHandle file, long offset, long length, int advice);
 
     /// <summary>Sets the low bit of a page's byte if the page is resident.</summary>
     [LibraryImport("libc", EntryPoint = "mincore", SetLastError = true)]

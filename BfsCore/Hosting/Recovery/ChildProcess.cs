@@ -12,6 +12,7 @@ internal sealed class ChildProcess : IDisposable
     private const int SigTerm = 15;
 
     private readonly Process _process;
+    private readonly Lock _sending = new();
 
     private ChildProcess(Process process, Action<string> onLine)
     {
@@ -56,15 +57,18 @@ internal sealed class ChildProcess : IDisposable
         }
     }
 
-    /// <summary>Sends a line; does nothing if the process has exited.</summary>
+    /// <summary>Sends a line; does nothing if the process has exited. Thread-safe.</summary>
     public void Send(string line)
     {
         try
         {
-            _process.StandardInput.Write(line + "\n");
-            _process.StandardInput.Flush();
+            lock (_sending)
+            {
+                _process.StandardInput.Write(line + "\n");
+                _process.StandardInput.Flush();
+            }
         }
-        catch (IOException)
+        catch (Exception e) when (e is IOException or InvalidOperationException)
         {
             // The exit is noticed through Ended.
         }

@@ -32,6 +32,7 @@ internal interface IMonitoredReplica
     Task<ControlLine> AwaitRunningAsync();
 
     /// <summary>Tells the replica to save and exit, before a restart.</summary>
+    /// <param name="timeout">How long the save may stand still.</param>
     /// <returns>False if it had to be killed, or could not save.</returns>
     Task<bool> SaveAndEndAsync(TimeSpan timeout);
 

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>A command on a recovery monitor's socket: one line of JSON.</summary>
@@ -27,6 +29,10 @@ public sealed record MonitorLine
 
     /// <summary>A phase that has begun, as in Table 8.11.</summary>
     public string? Phase { get; init; }
+
+    /// <summary>How far the current phase has come. The next such line replaces it.</summary>
+    [JsonInclude]
+    internal string? Progress { get; init; }
 
     public bool Done { get; init; }
 

@@ -29,6 +29,9 @@ public static class OtherReplicas
         answers.Where((answer, i) => i != self.Value && Obstacle(answer, i) is null
             && answer!.Value.LastCommitted >= committed.Value).Count();
 
+    internal static bool IsHealthy(IReadOnlyList<MonitorAnswer?> answers, ReplicaId id) =>
+        Obstacle(answers[id.Value], id.Value) is null;
+
     /// <summary>Whether a recovery has started and not completed.</summary>
     public static bool IsRecovering(in MonitorAnswer answer) =>
         answer.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);

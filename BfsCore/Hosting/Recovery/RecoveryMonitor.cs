@@ -16,6 +16,9 @@ internal sealed class RecoveryMonitor : IDisposable
     /// <summary>The cause of a scheduled recovery.</summary>
     private const string Watchdog = "watchdog";
 
+    /// <summary>The cause of a recovery that an earlier monitor began.</summary>
+    private const string Unfinished = "unfinished";
+
     /// <summary>
     /// A crash-looping replica stays down after this many restarts within the window. One whose disk is full is only
     /// rate-limited.
@@ -24,6 +27,9 @@ internal sealed class RecoveryMonitor : IDisposable
 
     private static readonly TimeSpan RestartWindow = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan FullDiskTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>A full check may stand still this long, besides the alarm time: the replica may be restarted.</summary>
+    private static readonly TimeSpan CheckGrace = TimeSpan.FromSeconds(30);
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
@@ -38,10 +44,15 @@ internal sealed class RecoveryMonitor : IDisposable
     private readonly IMonitoredReplica _replica;
     private readonly ProgramVerifier? _verifier;
     private readonly RestartCheck _check;
+    private readonly RecoveryAdmission _admission;
     private readonly SemaphoreSlim _busy = new(1);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Queue<long> _restarts = [];
     private volatile RecoveryRun? _run;
+    private FullCheck? _fullCheck;
+
+    /// <summary>Shows the progress of a start to the operator who waits for it.</summary>
+    private volatile Action<MonitorLine>? _sayProgress;
     private volatile bool _interrupting;
     private volatile string? _problem;
 
@@ -66,6 +77,7 @@ internal sealed class RecoveryMonitor : IDisposable
         (_directory, _config, _id, _replica, _verifier, _logger) = (directory, config, id, replica, verifier, logger);
         _settings = new MonitorConfig(directory, config);
         _check = new RestartCheck(directory, id, config, readsKey: verifier is null);
+        _admission = new RecoveryAdmission(id, replica);
         _replica.OnLine = OnLine;
         _replica.OnUnexpectedEnd = OnUnexpectedEnd;
     }
@@ -125,6 +137,7 @@ internal sealed class RecoveryMonitor : IDisposable
             }
             bool unfinished = File.Exists(_directory.RecoveryMark(_id));
             (_lastStart, _problem, _refusal) = (afterExit ? _lastStart : Stopwatch.GetTimestamp(), null, null);
+            _sayProgress = say;
             await _check.ObserveStartAsync(async () =>
             {
                 await _replica.BootAsync(unfinished, vote).ConfigureAwait(false);
@@ -133,12 +146,13 @@ internal sealed class RecoveryMonitor : IDisposable
             if (unfinished)
             {
                 say(new MonitorLine { Text = $"replica {_id.Value} resumes an interrupted recovery" });
-                _ = Task.Run(() => ContinueAsync(new RecoveryCause("unfinished", null)));
+                _ = Task.Run(() => ContinueAsync(new RecoveryCause(Unfinished, null)));
             }
             return _replica.Pid ?? throw new MonitorException($"replica {_id.Value} did not start");
         }
         finally
         {
+            _sayProgress = null;
             _busy.Release();
         }
     }
@@ -165,10 +179,31 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    /// <summary>Recovers the replica (§4.3.2).</summary>
+    /// <summary>Recovers the replica (§4.3.2). For an operator it then checks all pages.</summary>
     /// <param name="force">Although another replica recovers or is missing.</param>
     /// <exception cref="MonitorException">The recovery cannot start now.</exception>
     public async Task<RecoveryRecord> RecoverAsync(RecoveryCause cause, bool force, Action<MonitorLine> say)
+    {
+        (RecoveryRecord record, DamageFindings findings) = await EvictAsync(cause, force, say).ConfigureAwait(false);
+        if (!AwaitsFullCheck(record))
+        {
+            return record;
+        }
+        var check = new FullCheck(_replica, findings, say);
+        Interlocked.Exchange(ref _fullCheck, check)?.Supersede();
+        TimeSpan timeout = CheckGrace + TimeSpan.FromSeconds(_settings.Read().RecoveryAlarmSeconds);
+        record = await check.RunAsync(record, timeout, Stopping).ConfigureAwait(false);
+        Interlocked.CompareExchange(ref _fullCheck, null, check);
+        Conclude(record);
+        return record;
+    }
+
+    private static bool AwaitsFullCheck(RecoveryRecord record) =>
+        record is { Error: null, Cause: not (Watchdog or Unfinished) };
+
+    /// <summary>The part of a recovery that excludes other operations.</summary>
+    private async Task<(RecoveryRecord, DamageFindings)> EvictAsync(RecoveryCause cause, bool force,
+        Action<MonitorLine> say)
     {
         if (_config.Mode == ClusterMode.NoRep)
         {
@@ -204,9 +239,10 @@ internal sealed class RecoveryMonitor : IDisposable
             {
                 obstacle = "another replica of this machine is recovering";
             }
-            else if (cause.Cause != Watchdog || !Insists(answers))
+            else if (!force)
             {
-                obstacle = OtherReplicas.FirstObstacle(answers, _id);
+                bool insists = cause.Cause == Watchdog && IsOverdue();
+                obstacle = await _admission.FirstObstacleAsync(present, answers, insists).ConfigureAwait(false);
             }
             if (obstacle is not null && !force)
             {
@@ -219,6 +255,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         finally
         {
+            _admission.Withdraw();
             _busy.Release();
         }
     }
@@ -264,17 +301,14 @@ internal sealed class RecoveryMonitor : IDisposable
     }
 
     /// <summary>
-    /// Whether the watchdog stops waiting for a missing replica. A recovery needs the rest of a quorum to end. If
-    /// nobody lies, no replica feigns absence to prevent it, and it is not worth stopping the drive for. When a refusal
-    /// is lifted all replicas are overdue, so each first gives the others the time of one turn.
+    /// Whether the watchdog no longer waits for all other replicas. When a refusal is lifted all replicas are overdue,
+    /// so each first gives the others the time of one turn.
     /// </summary>
-    private bool Insists(MonitorAnswer?[] answers)
+    private bool IsOverdue()
     {
         (DateTime now, ClusterConfig settings) = (DateTime.UtcNow, _settings.Read());
-        int needed = _config.Quorums.Lying > 0 || _replica.Pid is null ? _config.Quorum - 1 : _config.Quorum;
         return WatchdogSchedule.Insists(settings, now - Stopwatch.GetElapsedTime(_lastStart), now)
-            && Stopwatch.GetElapsedTime(_waitingSince).TotalSeconds >= (double)settings.WatchdogSeconds / _config.N
-            && OtherReplicas.CountHealthy(answers, _id) >= needed;
+            && Stopwatch.GetElapsedTime(_waitingSince).TotalSeconds >= (double)settings.WatchdogSeconds / _config.N;
     }
 
     /// <summary>Runs the watchdog until the monitor exits.</summary>
@@ -399,13 +433,14 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    private async Task<RecoveryRecord> RunAsync(RecoveryCause cause, Action<MonitorLine> say, bool isRestarted = false)
+    private async Task<(RecoveryRecord, DamageFindings)> RunAsync(RecoveryCause cause, Action<MonitorLine> say,
+        bool isRestarted = false)
     {
         using var stop = new CancellationTokenSource();
         var run = new RecoveryRun(_settings, _id, _replica, _verifier, _check, _directory, _logger, say);
         DurableFile.Replace(_directory.RecoveryMark(_id), System.Text.Encoding.UTF8.GetBytes(
             run.Began.ToString("O", CultureInfo.InvariantCulture) + "\n"));
-        (_run, _runStop) = (run, stop);
+        (_run, _runStop, _sayProgress) = (run, stop, say);
         if (_interrupting)
         {
             await stop.CancelAsync().ConfigureAwait(false);
@@ -414,27 +449,38 @@ internal sealed class RecoveryMonitor : IDisposable
         {
             RecoveryRecord record = await run.RunAsync(cause, isRestarted, stop.Token).ConfigureAwait(false);
             (_lastStart, _problem) = (Stopwatch.GetTimestamp(), _replica.IsRunning ? null : record.Error);
-            Append(record);
+            if (!AwaitsFullCheck(record))
+            {
+                Conclude(record);
+            }
             if (record.Error is null)
             {
                 RemoveMark();
-                _logger.LogInformation("monitor: replica {Id} has recovered in {Millis:F0} ms; {Corrupt} damaged "
-                    + "pages, {Files} tampered files",
-                    _id.Value, record.TotalMillis, record.PagesCorrupt, record.ProgramFiles.Count);
             }
-            else
-            {
-                _logger.LogError("monitor: the recovery of replica {Id} failed: {Error}", _id.Value, record.Error);
-            }
-            return record;
+            return (record, run.Findings);
         }
         finally
         {
-            (_run, _runStop) = (null, null);
+            (_run, _runStop, _sayProgress) = (null, null, null);
             if (EndsWithReplica && !_replica.IsRunning)
             {
                 End();
             }
+        }
+    }
+
+    private void Conclude(RecoveryRecord record)
+    {
+        Append(record);
+        if (record.Error is null)
+        {
+            _logger.LogInformation("monitor: replica {Id} has recovered in {Millis:F0} ms; {Corrupt} damaged pages, "
+                + "{Files} tampered files",
+                _id.Value, record.TotalMillis, record.PagesCorrupt, record.ProgramFiles.Count);
+        }
+        else
+        {
+            _logger.LogError("monitor: the recovery of replica {Id} failed: {Error}", _id.Value, record.Error);
         }
     }
 
@@ -450,11 +496,15 @@ internal sealed class RecoveryMonitor : IDisposable
         {
             _problem = line.Problem;
         }
-        if (_run is { } run)
+        if (line is { Kind: ControlLine.Progress, Texts: [{ } text] })
         {
-            run.OnLine(line);
+            _sayProgress?.Invoke(new MonitorLine { Text = $"replica {_id.Value}: {text}" });
         }
-        else if (line.Kind == ControlLine.Damaged)
+        (RecoveryRun? run, FullCheck? check) = (_run, Volatile.Read(ref _fullCheck));
+        _admission.OnLine(line);
+        run?.OnLine(line);
+        check?.OnLine(line);
+        if (run is null && check is null && line.Kind == ControlLine.Damaged)
         {
             Append(Found(line.Cause == "scrubbing" ? "scrubbing" : "start") with
             {

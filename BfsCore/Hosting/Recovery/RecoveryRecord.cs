@@ -40,7 +40,7 @@ public sealed record RecoveryRecord
     /// <summary>The directory to which its damaged state was moved; null if it stayed.</summary>
     public string? StateSetAside { get; init; }
 
-    /// <summary>The recovery took longer than the cluster file's recoveryAlarmSeconds.</summary>
+    /// <summary>The recovery stood still for longer than the cluster file's recoveryAlarmSeconds.</summary>
     public bool Alarm { get; init; }
 
     /// <summary>The replica was the primary, and handed over before it was stopped.</summary>
@@ -56,12 +56,12 @@ public sealed record RecoveryRecord
     public long RequestSeq { get; init; }
     public long Point { get; init; }
 
-    /// <summary>Pages in use that were compared with their digests in memory, before the restart.</summary>
+    /// <summary>Pages in private memory that were compared with their digests before the restart.</summary>
     public long MemoryPagesChecked { get; init; }
 
     /// <summary>
-    /// Pages in use of the image on disk whose digests were computed by the restart, for the comparison with the
-    /// others.
+    /// Pages of the image on disk that were compared with their digests: after an operator's recovery all that are in
+    /// use. A scheduled one leaves that to scrubbing.
     /// </summary>
     public long PagesChecked { get; init; }
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 
@@ -27,36 +28,39 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
 
     private const int Attempts = 3;
 
-    /// <summary>The recovery times out after this multiple of the alarm time.</summary>
+    /// <summary>The recovery times out when it has stood still for this multiple of the alarm time.</summary>
     private const int GiveUpAlarms = 10;
 
     private static readonly TimeSpan SaveTimeout = TimeSpan.FromSeconds(20);
-    private static readonly TimeSpan DescribeTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(500);
 
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly List<PhaseTime> _phases = [];
-    private readonly List<long> _corrupt = [];
-    private readonly List<string> _savedPages = [];
+    private readonly ProgressWatch _progress = new(TimeProvider.System);
     private readonly Lock _lock = new();
     private RecoveryRecord _record = new() { Replica = id.Value };
-    private TaskCompletionSource<IReadOnlyList<string?>>? _described;
 
     /// <summary>Why the last start failed, if the replica said so.</summary>
     private ControlLine? _failure;
     private bool _viewIsKnown;
+
+    /// <summary>The replica did not obey, or its memory was altered.</summary>
+    private bool _isSuspect;
     private string _phase = "";
     private long _phaseStart;
 
     public DateTime Began { get; } = DateTime.UtcNow;
 
-    /// <summary>The recovery is overdue (pitfall 42).</summary>
+    /// <summary>The recovery has stood still for too long (pitfall 42).</summary>
     public bool Alarm { get; private set; }
+
+    public DamageFindings Findings { get; } = new(replica);
 
     /// <summary>Handles a line from the replica. Thread-safe.</summary>
     public void OnLine(ControlLine line)
     {
+        Findings.OnLine(line);
         lock (_lock)
         {
             switch (line.Kind)
@@ -67,16 +71,10 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
                 case ControlLine.Saved:
                     _viewIsKnown = true;
                     _record = _record with { ViewBefore = line.View, MemoryPagesChecked = line.PagesChecked };
-                    AddDamage(line);
-                    break;
-                case ControlLine.Damaged:
-                    AddDamage(line);
+                    _isSuspect |= line.PagesCorrupt > 0;
                     break;
                 case ControlLine.Failed:
                     _failure = line;
-                    break;
-                case ControlLine.Described:
-                    _described?.TrySetResult(line.Texts ?? []);
                     break;
             }
         }
@@ -95,8 +93,14 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
                 await SaveAsync().ConfigureAwait(false);
                 Verify();
             }
-            await RestartAsync(cancellation).ConfigureAwait(false);
-            await DescribeAsync().ConfigureAwait(false);
+            while (!await RestartAsync(cancellation).ConfigureAwait(false))
+            {
+                logger.LogInformation("monitor: replica {Id} still fetches its state; restarting it on schedule",
+                    id.Value);
+                await SaveAsync().ConfigureAwait(false);
+                Verify();
+            }
+            await Findings.DescribeAsync().ConfigureAwait(false);
         }
         catch (Exception e) when (e is MonitorException or TimeoutException or IOException
             or UnauthorizedAccessException)
@@ -109,14 +113,12 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         }
         lock (_lock)
         {
-            return _record with
+            return Findings.AddTo(_record) with
             {
                 Outcome = error is null ? "recovered" : "failed",
                 Error = error,
                 Phases = _phases,
                 TotalMillis = _watch.Elapsed.TotalMilliseconds,
-                Alarm = Alarm,
-                SavedPages = _savedPages,
             };
         }
     }
@@ -132,6 +134,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         _record = _record with { StateSaved = saved };
         if (!saved)
         {
+            _isSuspect = true;
             Report($"replica {id.Value} did not save its state when it was told to, and was killed");
         }
         End();
@@ -141,21 +144,33 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
     {
         Begin(VerifyProgram);
         IReadOnlyList<TamperedFile> tampered = verifier?.Verify(text => say(new MonitorLine { Text = text })) ?? [];
-        _record = _record with { ProgramFiles = tampered };
+        _record = _record with { ProgramFiles = [.. _record.ProgramFiles, .. tampered] };
         check.RestoreCopy(logger);
+        if (tampered.Count > 0 || _isSuspect)
+        {
+            DoubtScrubbing();
+        }
         End();
     }
 
+    /// <summary>After signs of an intruder, what the replica has recorded about its passes no longer counts.</summary>
+    private void DoubtScrubbing()
+    {
+        string path = directory.Replica(id);
+        _ = ScrubPosition.Read(SystemStorage.Instance, path, DateTime.UtcNow).Doubted()
+            .TryWrite(SystemStorage.Instance, path);
+    }
+
     /// <summary>Starts the replica and watches it; retries if it exits.</summary>
-    private async Task RestartAsync(CancellationToken cancellation)
+    /// <inheritdoc cref="RestartOnceAsync" path="/returns"/>
+    private async Task<bool> RestartAsync(CancellationToken cancellation)
     {
         for (int attempt = 1, blamed = 0; ; attempt++)
         {
             try
             {
                 _failure = null;
-                await RestartOnceAsync(cancellation).ConfigureAwait(false);
-                return;
+                return await RestartOnceAsync(cancellation).ConfigureAwait(false);
             }
             catch (MonitorException e)
             {
@@ -203,7 +218,10 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         say(new MonitorLine { Text = text });
     }
 
-    private async Task RestartOnceAsync(CancellationToken cancellation)
+    /// <returns>
+    /// False if it is due for its next restart before it has recovered: an intruder could feign progress for ever.
+    /// </returns>
+    private async Task<bool> RestartOnceAsync(CancellationToken cancellation)
     {
         if (!replica.IsRunning)
         {
@@ -220,6 +238,8 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         }
         int pid = replica.Pid ?? throw new MonitorException($"replica {id.Value} has ended while it recovered");
         RecoveryReport report = default;
+        var uptime = Stopwatch.StartNew();
+        _progress.Advance();
         while (report.Phase != RecoveryPhase.Recovered)
         {
             cancellation.ThrowIfCancellationRequested();
@@ -228,7 +248,12 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
                 throw new MonitorException($"replica {id.Value} has ended while it recovered");
             }
             ClusterConfig config = settings.Read();
-            CheckTime(config);
+            CheckProgress(config);
+            if (config.WatchdogSeconds > 0 && uptime.Elapsed.TotalSeconds > config.WatchdogSeconds
+                && uptime.Elapsed - _progress.Stalled > GiveUpTime(config))
+            {
+                return false;
+            }
             if (await MonitorClient.AskAsync(config.Replicas[id.Value], AnswerTimeout)
                 .ConfigureAwait(false) is { } answer && answer.Pid == pid)
             {
@@ -237,6 +262,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
             }
             await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
         }
+        return true;
     }
 
     /// <summary>Records the phases that the replica reports.</summary>
@@ -254,6 +280,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         {
             Begin(phase);
         }
+        _progress.Note(answer.PagesFetched + answer.TransferPages);
         lock (_lock)
         {
             _record = _record with
@@ -274,59 +301,29 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         }
     }
 
-    private void CheckTime(ClusterConfig config)
+    private static TimeSpan GiveUpTime(ClusterConfig config) =>
+        TimeSpan.FromSeconds((double)GiveUpAlarms * config.RecoveryAlarmSeconds);
+
+    /// <summary>Only fetching takes longer on a larger drive, so only fetched pages count as progress.</summary>
+    private void CheckProgress(ClusterConfig config)
     {
-        if (!Alarm && _watch.Elapsed > TimeSpan.FromSeconds(config.RecoveryAlarmSeconds))
+        TimeSpan stalled = _progress.Stalled;
+        bool wasRaised = Alarm;
+        Alarm = stalled.TotalSeconds > config.RecoveryAlarmSeconds;
+        if (Alarm && !wasRaised)
         {
-            Alarm = true;
-            Report($"ALARM: the recovery of replica {id.Value} takes longer than {config.RecoveryAlarmSeconds} s "
+            lock (_lock)
+            {
+                _record = _record with { Alarm = true };
+            }
+            Report($"ALARM: the recovery of replica {id.Value} has not advanced for {config.RecoveryAlarmSeconds} s "
                 + $"(phase: {_phase}); somebody may be keeping it from ending");
         }
-        if (_watch.Elapsed > TimeSpan.FromSeconds((double)GiveUpAlarms * config.RecoveryAlarmSeconds))
+        if (stalled > GiveUpTime(config))
         {
             // Not a MonitorException, because a restart would not help.
             throw new TimeoutException($"replica {id.Value} has not recovered after {_watch.Elapsed.TotalSeconds:F0} s "
                 + $"(phase: {_phase}); it runs, and goes on trying");
-        }
-    }
-
-    /// <summary>Asks what the damaged pages belong to, now that the state is correct.</summary>
-    private async Task DescribeAsync()
-    {
-        long[] pages;
-        Task<IReadOnlyList<string?>> described;
-        lock (_lock)
-        {
-            pages = [.. _corrupt.Distinct().Order()];
-            _described = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            described = _described.Task;
-        }
-        IReadOnlyList<string?> texts = [];
-        if (pages.Length > 0)
-        {
-            replica.Send(new ControlLine { Kind = ControlLine.Describe, Pages = pages });
-            await Task.WhenAny(described, Task.Delay(DescribeTimeout)).ConfigureAwait(false);
-            texts = described.IsCompletedSuccessfully ? await described.ConfigureAwait(false) : [];
-        }
-        lock (_lock)
-        {
-            _record = _record with
-            {
-                CorruptPages =
-                [.. pages.Select((page, i) => new CorruptPage(page, i < texts.Count ? texts[i] : null))]
-            };
-        }
-    }
-
-    private void AddDamage(ControlLine line)
-    {
-        // The full check may find a page that scrubbing has found already.
-        int again = (line.Pages ?? []).Count(_corrupt.Contains);
-        _record = _record with { PagesCorrupt = _record.PagesCorrupt + line.PagesCorrupt - again };
-        _corrupt.AddRange((line.Pages ?? []).Take(PageEvidence.MaxPages));
-        if (line.SavedPages is { } path && _savedPages.Count < PageEvidence.MaxPages)
-        {
-            _savedPages.Add(path);
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using BfsCore.Hosting.Recovery;
 using Microsoft.Extensions.Logging;
@@ -11,6 +12,12 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
 {
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(100);
 
+    /// <summary>An intruder may feign progress. A kill loses nothing: the next start replays the log.</summary>
+    private static readonly TimeSpan LongestSave = TimeSpan.FromMinutes(5);
+
+    private static readonly TimeSpan SavePollInterval = TimeSpan.FromMilliseconds(500);
+
+    private readonly ProgressWatch _saving = new(TimeProvider.System);
     private ChildProcess? _holder;
     private ChildProcess? _replica;
     private TaskCompletionSource _booted = new();
@@ -63,9 +70,13 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
     {
         _ending = true;
         _replica!.Send(RecoveryJson.Write(new ControlLine { Kind = ControlLine.Save }));
-        if (await _replica.EndsWithinAsync(timeout).ConfigureAwait(false))
+        _saving.Advance();
+        for (var watch = Stopwatch.StartNew(); _saving.Stalled < timeout && watch.Elapsed < LongestSave;)
         {
-            return await _replica.Ended.ConfigureAwait(false) is 0 or ReplicaArguments.Moved;
+            if (await _replica.EndsWithinAsync(SavePollInterval).ConfigureAwait(false))
+            {
+                return await _replica.Ended.ConfigureAwait(false) is 0 or ReplicaArguments.Moved;
+            }
         }
         _replica.Kill();
         await _replica.Ended.ConfigureAwait(false);
@@ -155,6 +166,9 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
                 break;
             case { Kind: ControlLine.Running } line:
                 _running.TrySetResult(line);
+                break;
+            case { Kind: ControlLine.Progress } when _ending:
+                _saving.Advance();
                 break;
             case { } line:
                 OnLine?.Invoke(line);

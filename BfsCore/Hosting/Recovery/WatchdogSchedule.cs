@@ -31,8 +31,8 @@ public static class WatchdogSchedule
         TimeSpan.FromTicks(config.WatchdogSeconds * TimeSpan.TicksPerSecond / 2);
 
     /// <summary>
-    /// Whether a replica recovers although another is missing. An intruder could otherwise postpone all recoveries for
-    /// ever by never answering, so only one turn is skipped. The drive may stall briefly then.
+    /// Whether a replica recovers although another is missing, if no more than f are missing then. An intruder could
+    /// otherwise postpone all recoveries for ever by never answering, so only one turn is skipped.
     /// </summary>
     /// <param name="lastStart">When it recovered or was started last, UTC.</param>
     public static bool Insists(ClusterConfig config, DateTime lastStart, DateTime now) =>

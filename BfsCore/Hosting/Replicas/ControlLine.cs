@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
@@ -33,6 +35,27 @@ public sealed record ControlLine
     /// <summary>From the replica: it cannot start, or must exit.</summary>
     public const string Failed = "failed";
 
+    /// <summary>To the replica: show as recovering, because the monitor is about to decide on that.</summary>
+    internal const string Announce = "announce";
+
+    /// <summary>From the replica: the answer to <see cref="Announce"/>.</summary>
+    internal const string Announced = "announced";
+
+    /// <summary>To the replica: the announced recovery has to wait.</summary>
+    internal const string Withdraw = "withdraw";
+
+    /// <summary>To the replica: scrub the whole state at full speed.</summary>
+    internal const string Check = "check";
+
+    /// <summary>From the replica, every second: how far that check has come.</summary>
+    internal const string Checking = "checking";
+
+    /// <summary>From the replica: the check is complete, and all damage is repaired and reported.</summary>
+    internal const string Checked = "checked";
+
+    /// <summary>From the replica: a long start or save advances. <see cref="Texts"/> may say how.</summary>
+    internal const string Progress = "progress";
+
     /// <summary>The <see cref="Cause"/> of a start that failed on the content of the state's files.</summary>
     internal const string DamagedState = "state";
 
@@ -55,4 +78,16 @@ public sealed record ControlLine
     /// <summary>The file that holds the damaged pages.</summary>
     public string? SavedPages { get; init; }
     public long View { get; init; }
+
+    /// <summary>For <see cref="Checking"/>: an estimate.</summary>
+    [JsonInclude]
+    internal long PagesInPass { get; init; }
+
+    /// <summary>For <see cref="Checking"/> and <see cref="Checked"/>: since the replica's start.</summary>
+    [JsonInclude]
+    internal long PagesFetched { get; init; }
+
+    /// <summary>For <see cref="Checking"/>: fetched by a repair in progress.</summary>
+    [JsonInclude]
+    internal long PagesInTransfer { get; init; }
 }

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using BfsCore.State;
 using Microsoft.Extensions.Logging;
 
@@ -9,7 +8,11 @@ namespace BfsCore.Hosting.Replicas;
 [SupportedOSPlatform("linux")]
 internal sealed class DamageWatch(PagedState pages, string directory, ILogger logger)
 {
-    private const int PiecePages = 256;
+    /// <summary>The most that the check before a restart hashes: 64 MB.</summary>
+    private const int MaxCheckedPages = 16_384;
+
+    /// <summary>The most families in which it looks for pages that the replica itself has not written: 1 GB.</summary>
+    private const int MaxSearchedFamilies = 4096;
 
     /// <summary>Scrubbing finds an attack's damaged pages one by one, and they should become one record.</summary>
     private const int QuietSeconds = 5;
@@ -37,7 +40,7 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
         if (!pages.IsTrusted)
         {
             _damage ??= new PageEvidence(directory, "start", logger);
-            _damage.Add(page, pages.ContentOf(page));
+            _damage.Add(page, _damage.IsFull ? default : pages.ContentOf(page));
         }
     }
 
@@ -59,31 +62,17 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
     }
 
     /// <summary>
-    /// Verifies every used page against its digest, in parallel. A restart would erase damage that is only in memory,
-    /// and with it the evidence.
+    /// Compares private memory with its digests, because a restart would erase damage there, and with it the evidence.
+    /// The work is bounded: no damage that it misses is used after the restart.
     /// </summary>
     public (PageEvidence Evidence, int PagesChecked) CheckMemory()
     {
-        var used = new List<long>();
-        for (long page = pages.NextUsedPage(0); page >= 0; page = pages.NextUsedPage(page + 1))
-        {
-            used.Add(page);
-        }
-        var damaged = new ConcurrentBag<long>();
-        Parallel.For(0, (used.Count + PiecePages - 1) / PiecePages, piece =>
-        {
-            for (int i = piece * PiecePages; i < Math.Min((piece + 1) * PiecePages, used.Count); i++)
-            {
-                if (!pages.PageIsRight(used[i]))
-                {
-                    damaged.Add(used[i]);
-                }
-            }
-        });
         var evidence = new PageEvidence(directory, "memory", logger);
-        foreach (long page in damaged.Order())
+        int count = 0;
+        foreach (long family in FamiliesToCheck().TakeWhile(_ => count < MaxCheckedPages))
         {
-            evidence.Add(page, pages.PageAt(pages.LastCheckpoint, page));
+            count += pages.Audit.CheckMemory(family,
+                page => evidence.Add(page, pages.PageAt(pages.LastCheckpoint, page)));
         }
         evidence.Close();
         if (evidence.Count > 0)
@@ -91,6 +80,20 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
             logger.LogError("{Count} pages of the state are damaged in memory; they are kept in {Path}",
                 evidence.Count, evidence.Path);
         }
-        return (evidence, used.Count);
+        return (evidence, count);
+    }
+
+    private IEnumerable<long> FamiliesToCheck() =>
+        Walk(NextDirtyFamily).Concat(Walk(pages.Audit.NextUsedFamily)).Distinct();
+
+    private long NextDirtyFamily(long family) => TreeLayout.ParentOf(pages.Dirty.Next(family * TreeLayout.Fanout));
+
+    /// <param name="next">The next family from one on, or -1.</param>
+    private static IEnumerable<long> Walk(Func<long, long> next)
+    {
+        for (long family = next(0), n = 0; family >= 0 && n < MaxSearchedFamilies; family = next(family + 1), n++)
+        {
+            yield return family;
+        }
     }
 }

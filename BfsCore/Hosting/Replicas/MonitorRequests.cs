@@ -7,48 +7,74 @@ namespace BfsCore.Hosting.Replicas;
 
 /// <summary>Serves the recovery monitor's requests to a replica, and reports damage to it.</summary>
 /// <param name="replica">Null for an unreplicated server.</param>
+/// <param name="scrubber">Null for an unreplicated server.</param>
 /// <param name="describe">Says what pages belong to.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class MonitorRequests(IControlChannel channel, EventLoop loop, Replica? replica, DamageWatch damage,
-    Func<IReadOnlyList<long>, IReadOnlyList<string?>> describe, ILogger logger)
+internal sealed class MonitorRequests(IControlChannel channel, EventLoop loop, Replica? replica,
+    ImageScrubber? scrubber, DamageWatch damage, Func<IReadOnlyList<long>, IReadOnlyList<string?>> describe,
+    ILogger logger)
 {
     private static readonly TimeSpan HandOverPoll = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan HandOverTimeout = TimeSpan.FromMilliseconds(300);
 
+    /// <summary>The monitor may die before it decides.</summary>
+    private static readonly TimeSpan AnnouncementTimeout = TimeSpan.FromSeconds(10);
+
     private ControlLine _found = new();
+    private Stopwatch? _announced;
 
     /// <summary>The monitor has asked the replica to save and end, for a restart.</summary>
     public bool IsRestarting { get; private set; }
 
+    /// <summary>The replica may be stopped at any moment, so other monitors must not count on it.</summary>
+    public bool IsAboutToRecover => IsRestarting || _announced?.Elapsed < AnnouncementTimeout;
+
     public void Receive(ControlLine line)
     {
-        if (line.Kind == ControlLine.Save && !IsRestarting)
+        switch (line.Kind)
         {
-            IsRestarting = true;
-            HandOver();
-        }
-        else if (line is { Kind: ControlLine.Describe, Pages: { } pages })
-        {
-            channel.Send(new ControlLine { Kind = ControlLine.Described, Texts = describe(pages) });
+            case ControlLine.Save when !IsRestarting:
+                IsRestarting = true;
+                HandOver();
+                break;
+            case ControlLine.Describe when line.Pages is { } pages:
+                channel.Send(new ControlLine { Kind = ControlLine.Described, Texts = describe(pages) });
+                break;
+            case ControlLine.Announce:
+                _announced = Stopwatch.StartNew();
+                channel.Send(new ControlLine { Kind = ControlLine.Announced });
+                break;
+            case ControlLine.Withdraw:
+                _announced = null;
+                break;
+            case ControlLine.Check:
+                scrubber?.CheckEverything();
+                break;
         }
     }
 
-    /// <summary>Call every second.</summary>
-    public void ReportRepairedDamage()
+    public void OnSecond()
     {
         if (damage.IsOver && damage.End() is { } incident)
         {
             channel.Send(Report(incident) with { Texts = describe(incident.Pages) });
         }
+        if (scrubber?.Progress is { IsFullSpeed: true } progress)
+        {
+            ReportCheck(ControlLine.Checking, progress.PagesChecked);
+        }
+    }
+
+    public void OnCheckEnded(long pagesChecked)
+    {
+        EndIncident();
+        ReportCheck(ControlLine.Checked, pagesChecked);
     }
 
     /// <summary>Before the save for a restart.</summary>
     public void CheckMemory()
     {
-        if (damage.End() is { } incident)
-        {
-            channel.Send(Report(incident));
-        }
+        EndIncident();
         (PageEvidence evidence, int pagesChecked) = damage.CheckMemory();
         _found = _found with
         {
@@ -87,6 +113,23 @@ internal sealed class MonitorRequests(IControlChannel channel, EventLoop loop, R
             loop.AddTimer(HandOverPoll, () => AwaitNextView(watch));
         }
     }
+
+    private void EndIncident()
+    {
+        if (damage.End() is { } incident)
+        {
+            channel.Send(Report(incident));
+        }
+    }
+
+    private void ReportCheck(string kind, long pagesChecked) => channel.Send(new ControlLine
+    {
+        Kind = kind,
+        PagesChecked = pagesChecked,
+        PagesInPass = scrubber!.Progress.PagesInPass,
+        PagesFetched = replica!.Counters.PagesFetched,
+        PagesInTransfer = replica.TransferPages,
+    });
 
     private ControlLine Report(PageEvidence incident) => new()
     {

@@ -13,10 +13,10 @@ internal sealed class NoRepStorage : IDisposable
     private readonly StateFile _file;
     private readonly VoteLogFile? _votes;
 
-    /// <inheritdoc cref="ReplicaStorage(StorageHost, ClusterConfig, bool, ILogger, Action{Action})"/>
-    public NoRepStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
+    /// <param name="post">Runs an action on the server's thread, from any thread.</param>
+    public NoRepStorage(StorageHost host, ClusterConfig config, ILogger logger, Action<Action> post)
     {
-        _file = host.OpenState(config, recovers, logger, loggedPages: null);
+        _file = host.OpenState(config, logger, loggedPages: null);
         try
         {
             if (!Pages.IsTrusted)

@@ -14,6 +14,9 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
     /// <summary>For each incident.</summary>
     public const int MaxPages = 4096;
 
+    /// <summary>Beyond so many pages, one that is found twice counts twice.</summary>
+    private const int MaxSeen = 1 << 16;
+
     private readonly List<long> _pages = [];
     private readonly HashSet<long> _seen = [];
     private FileStream? _file;
@@ -22,7 +25,10 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
     /// <summary>The first <see cref="MaxPages"/> pages, in the order in which they were found.</summary>
     public IReadOnlyList<long> Pages => _pages;
 
-    public long Count => _seen.Count;
+    public long Count { get; private set; }
+
+    /// <summary>Further pages are only counted, so their content need not be read.</summary>
+    public bool IsFull => _pages.Count >= MaxPages;
 
     /// <summary>How they were found, in a word.</summary>
     public string Cause => cause;
@@ -33,11 +39,16 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
     /// <summary>Adds a page, once.</summary>
     public void Add(long page, ReadOnlySpan<byte> content)
     {
-        if (!_seen.Add(page))
+        if (_seen.Contains(page))
         {
             return;
         }
-        if (_pages.Count >= MaxPages)
+        Count++;
+        if (_seen.Count < MaxSeen)
+        {
+            _seen.Add(page);
+        }
+        if (IsFull)
         {
             return;
         }

@@ -34,7 +34,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// <summary>The number of saves when the replica last warned that it continues in memory.</summary>
     private long? _savesAtWarning;
 
-    /// <param name="recovers">Verifies the whole image at once (§5.3.3), not each page at its first use.</param>
+    /// <param name="recovers">The monitor has restarted the replica for a recovery.</param>
     /// <param name="post">Runs an action on the replica's thread, from any thread.</param>
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
@@ -42,7 +42,7 @@ internal sealed class ReplicaStorage : IDisposable
         BulkReplay? replay = null;
         try
         {
-            _file = host.OpenState(config, recovers, logger, image => (replay = OpenLog(image)).PagesAbove(image));
+            _file = host.OpenState(config, logger, image => (replay = OpenLog(image)).PagesAbove(image));
             replay ??= OpenLog(_file.SavedCheckpoint);
             _log = new BulkLog(host.System, host.Directory, host.Bulk, _votes!, replay, _file, post);
             Saver = new StateSaver(host, config, _file, _votes, _log, logger, post) { Ended = OnSaveEnded };

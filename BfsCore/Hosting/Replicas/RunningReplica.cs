@@ -49,6 +49,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
     private readonly NoRepStorage? _noRepStorage;
     private readonly StateSaver _saver;
     private readonly DamageWatch _damage;
+    private readonly ImageScrubber? _scrubber;
     private readonly MonitorRequests? _monitor;
     private readonly KeyHolderClient? _signer;
     private readonly FileSigner? _ownSigner;
@@ -74,6 +75,9 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             ? version : ProtocolVersion.Latest;
     private (ulong From, ulong To) _cut;
     private long _nowMicros;
+
+    /// <summary>How many pages had been fetched when that number last changed, or at the start.</summary>
+    private (long Pages, long Micros) _fetched;
 
     /// <summary>The marker file of a restored state, while it exists.</summary>
     private string? _restoredMark;
@@ -110,11 +114,14 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             bool neverRan = !File.Exists(Path.Combine(directory.Replica(id), "state.meta"));
             // Multicast reaches all replicas, so links could not be cut.
             _transport = UdpTransport.ForReplica(_testFaults ? _config with { MulticastGroup = null } : _config, id);
-            StorageHost host = StorageHost.Of(directory, _config, id);
+            StorageHost host = StorageHost.Of(directory, _config, id) with
+            {
+                OnProgress = text => channel?.Send(new ControlLine { Kind = ControlLine.Progress, Texts = [text] }),
+            };
             if (_config.Mode == ClusterMode.NoRep)
             {
                 _noRepStorage = ReadState(() => VoteLogFile.WithSpareSpace(host.System, host.Directory,
-                    () => new NoRepStorage(host, _config, start.Recovers, logger, _loop.Post)));
+                    () => new NoRepStorage(host, _config, logger, _loop.Post)));
             }
             else
             {
@@ -192,6 +199,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
                 }
                 readsState = true;
                 _storage.ReplayLog(_replica);
+                _scrubber = new ImageScrubber(host, _replica, _storage.Pages, () => DateTime.UtcNow, _loop.Post);
             }
             _saver.Engine = _engine;
         }
@@ -212,10 +220,11 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
         _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
         _queries.Add(_figures = new FiguresQuery(id, _transport, _loop, _replica, _saver, () => Scrubbing));
         _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
-        _monitor = channel is null ? null : new(channel, _loop, _replica, _damage, Describe, logger);
+        _monitor = channel is null ? null : new(channel, _loop, _replica, _scrubber, _damage, Describe, logger);
+        _scrubber?.CheckEnded = pages => _monitor?.OnCheckEnded(pages);
         _changes = new ChangeWatch(directory, id, _config, logger);
         _heardMicros = new long[_config.N];
-        _startMicros = _nowMicros = _loop.Now.MonotonicMicros;
+        _fetched.Micros = _startMicros = _nowMicros = _loop.Now.MonotonicMicros;
         Array.Fill(_heardMicros, _startMicros);
 
         T ReadState<T>(Func<T> read)
@@ -271,6 +280,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
         }
         _loop.AddTimer(Second, OnSecond);
         _engine.Start(_loop.Now);
+        _scrubber?.Start();
         AnnounceFirstVersion(times: 30);
         _logger.LogInformation("replica {Id} of {N} runs on {Address} as process {Pid}", _id.Value, _config.N,
             _transport.LocalEndPoint, Environment.ProcessId);
@@ -282,15 +292,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             _transport.Flush();
             _monitor.CheckMemory();
         }
-        if (_replica is null)
-        {
-            _noRepStorage!.SaveForStop();
-        }
-        else
-        {
-            _storage!.SaveForStop(_replica);
-            RemoveRestoredMark();
-        }
+        SaveForStop();
         _logger.LogInformation(TextLogger.Essential, TextLogger.StoppedCleanly);
         if (_monitor is { IsRestarting: true })
         {
@@ -302,7 +304,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
     public MonitorAnswer? Status => _status?.Value;
 
     /// <summary>On the replica's thread. An unreplicated server does not scrub.</summary>
-    public ScrubProgress Scrubbing => new() { PagesChecked = _counters.PagesScrubbed };
+    public ScrubProgress Scrubbing => _scrubber?.Progress ?? default;
 
     /// <summary><see cref="Run"/> has ended because the replica has another address.</summary>
     public bool HasMoved => _changes.HasMoved;
@@ -373,6 +375,19 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
         _ => false,
     };
 
+    private void SaveForStop()
+    {
+        using ProgressHeartbeat? heartbeat = _monitor is { IsRestarting: true } ? new(_channel!) : null;
+        if (_replica is null)
+        {
+            _noRepStorage!.SaveForStop();
+            return;
+        }
+        _scrubber!.SavePosition();
+        _storage!.SaveForStop(_replica);
+        RemoveRestoredMark();
+    }
+
     /// <summary>A new cluster lacks features until all replicas have announced their versions.</summary>
     private void AnnounceFirstVersion(int times)
     {
@@ -396,7 +411,12 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             _misbehavior!.OnSecond();
             _replica.TellVersion();
             _damage.OnSecond();
-            _monitor?.ReportRepairedDamage();
+            _monitor?.OnSecond();
+            long fetched = _counters.PagesFetched + _replica.TransferPages;
+            if (fetched != _fetched.Pages)
+            {
+                _fetched = (fetched, _nowMicros);
+            }
             RemoveRestoredMark();
             if (_replica.IsReplaced)
             {
@@ -472,12 +492,23 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
         }
     }
 
-    /// <summary>Describes what pages belong to. Requires an intact state.</summary>
+    /// <summary>Describes what pages belong to, unless that meets more damage.</summary>
     private IReadOnlyList<string?> Describe(IReadOnlyList<long> pages)
     {
+        if (_replica is { StateIsWhole: false })
+        {
+            return [];
+        }
         long regionStart = Replica.StateBytes(_config) - _config.ServiceStateBytes;
         StateRegion region = _replica?.Region ?? _saver.Pages.Window(regionStart, _config.ServiceStateBytes);
-        return _service.DescribePages?.Invoke(region, regionStart, [.. pages.Take(PageEvidence.MaxPages)]) ?? [];
+        try
+        {
+            return _service.DescribePages?.Invoke(region, regionStart, [.. pages.Take(PageEvidence.MaxPages)]) ?? [];
+        }
+        catch (DamagedStateException)
+        {
+            return [];
+        }
     }
 
     private MonitorAnswer Describe()
@@ -530,10 +561,11 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             ViewChangeTo = change.To.Value,
             ViewChangeAgoMicros = _nowMicros - change.LeftMicros,
             ViewChangeTookMicros = (change.EnteredMicros > 0 ? change.EnteredMicros : _nowMicros) - change.LeftMicros,
-            Recovery = replica.Recovery,
+            Recovery = _monitor is { IsAboutToRecover: true }
+                ? new RecoveryReport { Phase = RecoveryPhase.Estimation } : replica.Recovery,
             SlowRecoveries = replica.SlowRecoveries,
             RecoveryAlarm = replica.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered)
-                && _nowMicros - _startMicros > replica.Applied.RecoveryAlarmSeconds * 1_000_000L,
+                && _nowMicros - _fetched.Micros > replica.Applied.RecoveryAlarmSeconds * 1_000_000L,
         };
     }
 

@@ -3,7 +3,7 @@ namespace BfsCore.Hosting.Replicas;
 /// <summary>How far scrubbing has come. Times are UTC.</summary>
 /// <param name="PagesChecked">In this pass.</param>
 /// <param name="PagesInPass">An estimate; at least <paramref name="PagesChecked"/>.</param>
-/// <param name="Began">The start of this pass; null if none has begun.</param>
+/// <param name="Began">The start of this pass; null if it is unknown.</param>
 /// <param name="LastBegan">
 /// The start of the last complete pass, null if there was none: every page has been checked or written since.
 /// </param>

@@ -16,6 +16,9 @@ internal sealed record StorageHost(IStorageSystem System, string Directory, Func
     /// <summary>What the image takes of the disk; null if that is unknown.</summary>
     public Func<long?> ImageBytes { get; init; } = () => null;
 
+    /// <summary>Is told in words, every few seconds, that a long start advances.</summary>
+    public Action<string>? OnProgress { get; init; }
+
     /// <summary>The replica's directory on this machine.</summary>
     public static StorageHost Of(ClusterDirectory directory, ClusterConfig config, ReplicaId id) =>
         new(SystemStorage.Instance, directory.Replica(id), () => new HostSpace(directory, config, id).FreeBytes)
@@ -23,11 +26,10 @@ internal sealed record StorageHost(IStorageSystem System, string Directory, Func
             ImageBytes = () => new StateFiles(directory.Replica(id)).ImageBytes,
         };
 
-    /// <param name="recovers">Verifies the whole image at once.</param>
     /// <param name="loggedPages">See <see cref="StateFileOptions.LoggedPages"/>.</param>
-    public StateFile OpenState(ClusterConfig config, bool recovers, ILogger logger,
+    public StateFile OpenState(ClusterConfig config, ILogger logger,
         Func<SeqNum, IEnumerable<long>>? loggedPages) => StateFile.Open(System, Directory, Replica.StateBytes(config),
-            new StateFileOptions(config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger(logger))
+            new StateFileOptions(config.Identity(), ReplyTable.SizeFor(config), OnProgress: ProgressLogger(logger))
             {
                 LoggedPages = loggedPages,
             });
@@ -71,9 +73,11 @@ internal sealed record StorageHost(IStorageSystem System, string Directory, Func
         {
             if (System.NowMillis >= next)
             {
-                next += IntervalMillis;
-                logger.LogInformation("computing the digests of the state: {Bytes} MB so far",
-                    pages * PagedState.PageBytes >> 20);
+                next = System.NowMillis + IntervalMillis;
+                string text = FormattableString.Invariant(
+                    $"computing the digests of the state: {pages * PagedState.PageBytes >> 20} MB so far");
+                logger.LogInformation("{Text}", text);
+                OnProgress?.Invoke(text);
             }
         };
     }

@@ -55,6 +55,9 @@ internal interface ISparseFile : IStorageFile
     /// <summary>Finds the next range at or after an offset that is not a hole.</summary>
     bool TryNextData(long from, out long start, out long end);
 
+    /// <summary>The start of that range, or -1. Finding its end may take a walk over all extents of the file.</summary>
+    long NextData(long from) => TryNextData(from, out long start, out _) ? start : -1;
+
     IImageMemory MapImage();
 
     StoredDigests MapDigests();

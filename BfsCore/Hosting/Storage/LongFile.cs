@@ -16,6 +16,8 @@ internal sealed unsafe class LongFile : ISparseFile
 
     private static readonly byte[] Zeros = new byte[64 * 1024];
 
+    private static long s_steps;
+
     private readonly string _path;
     private readonly long _segmentBytes;
     private readonly List<SafeFileHandle> _segments = [];
@@ -77,6 +79,9 @@ internal sealed unsafe class LongFile : ISparseFile
     public bool? SeekMayBlock { get => field ??= LibC.IsOnZfs(_path); init; }
 
     bool ISparseFile.SeekMayBlock => SeekMayBlock == true;
+
+    /// <summary>Counts this process's writes, and steps of syncs: it stands still if the disk does.</summary>
+    public static long Steps => Volatile.Read(ref s_steps);
 
     public long Length => ((_segments.Count - 1) * _segmentBytes) + RandomAccess.GetLength(_segments[^1]);
 
@@ -146,6 +151,7 @@ internal sealed unsafe class LongFile : ISparseFile
     /// <summary>Ascending small writes share a range, so that the kernel submits them to the disk together.</summary>
     private void NoteWritten(WrittenRange range)
     {
+        Interlocked.Increment(ref s_steps);
         lock (_writtenLock)
         {
             if (_written is [.., WrittenRange last] && last.End <= range.Offset && last.Bytes + range.Bytes <= StepBytes
@@ -237,6 +243,7 @@ internal sealed unsafe class LongFile : ISparseFile
 
     private void SyncRange(WrittenRange written, uint what)
     {
+        Interlocked.Increment(ref s_steps);
         (SafeFileHandle segment, long at, _) = Find(written.Offset);
         if (LibC.SyncRange(segment, at, written.End - written.Offset, what) != 0
             && Marshal.GetLastPInvokeError() is not (LibC.Enosys or LibC.Einval))
@@ -265,23 +272,37 @@ internal sealed unsafe class LongFile : ISparseFile
 
     public bool TryNextData(long from, out long start, out long end)
     {
-        (start, end) = (-1, -1);
+        end = start = NextData(from);
+        if (start < 0)
+        {
+            return false;
+        }
+        (SafeFileHandle segment, long at, _) = Find(start);
+        long hole = LibC.Seek(segment, at, LibC.SeekHole);
+        if (hole < 0)
+        {
+            throw LibC.Error("lseek in " + _path);
+        }
+        end += hole - at;
+        return true;
+    }
+
+    public long NextData(long from)
+    {
         for (int segment = (int)(from / _segmentBytes); segment < _segments.Count; segment++)
         {
             long first = segment * _segmentBytes;
-            start = LibC.Seek(_segments[segment], Math.Max(from - first, 0), LibC.SeekData);
-            end = start < 0 ? start : LibC.Seek(_segments[segment], start, LibC.SeekHole);
-            if (end >= 0)
+            long start = LibC.Seek(_segments[segment], Math.Max(from - first, 0), LibC.SeekData);
+            if (start >= 0)
             {
-                (start, end) = (first + start, first + end);
-                return true;
+                return first + start;
             }
             if (Marshal.GetLastPInvokeError() != LibC.Enxio)
             {
                 throw LibC.Error("lseek in " + PathOf(segment));
             }
         }
-        return false;
+        return -1;
     }
 
     public IImageMemory MapImage() => new MappedImage(this, Length, MappedImage.UsualChunkPages);

@@ -169,6 +169,9 @@ internal sealed unsafe class MappedImage : IImageMemory
         }
     }
 
+    public ulong FindPrivate(long firstPage, int count) =>
+        PageMap.FindCopies((nint)(Memory + (firstPage * PageBytes)), count);
+
     public void ReplaceUnreadable(long page)
     {
         byte* start = Memory + (page * PageBytes);

@@ -37,6 +37,9 @@ internal sealed class SystemStorage : IStorageSystem
 
     public ISparseFile OpenSparse(string path) => new LongFile(path);
 
+    public void ReadAside(string path, long offset, Span<byte> bytes, bool caches) =>
+        UncachedReads.Read(path, offset, bytes, caches);
+
     public bool PrepareForOverwriting(string path) => !OperatingSystem.IsLinux() || ReservedFile.Prepare(path);
 
     public void Rename(string from, string to) => File.Move(from, to, overwrite: true);

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Finds and handles damaged pages (§5.3.3, pitfall 31). Other replicas would mask the damage until more than f have
-/// some, so a few pages at a time are compared with their digests in the background.
+/// some, so a few pages at a time are compared with their digests in the background. A host with an image does that
+/// itself, off this thread.
 /// </summary>
 internal sealed class Scrubber(ReplicaCore core, PagedState pages, StateMachine machine, StatusSchedule schedule,
     StatusSender status)
@@ -20,7 +21,7 @@ internal sealed class Scrubber(ReplicaCore core, PagedState pages, StateMachine 
 
     public void Tick()
     {
-        long rate = core.Settings.ScrubPagesPerSecond;
+        long rate = core.Host.Scrubs ? 0 : core.Settings.ScrubPagesPerSecond;
         bool wasTurnedOn = DeadlineMicros == long.MaxValue && rate > 0;
         if (core.NowMicros < DeadlineMicros && !wasTurnedOn)
         {

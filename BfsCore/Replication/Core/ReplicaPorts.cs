@@ -18,4 +18,5 @@ internal sealed class HostCallbacks
     public Func<bool> HasRoomForLargeStep { get; set; } = () => true;
     public int CreditUnitBytes { get; set; } = FlowLimits.UnitBytes;
     public bool ServiceGrows { get; set; } = true;
+    public bool Scrubs { get; set; }
 }

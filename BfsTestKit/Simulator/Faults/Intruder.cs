@@ -92,6 +92,7 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
         events.After(random.Below(LongestRebootMicros), () =>
         {
             node.Restart(recover: true);
+            node.CheckEverything();
             AwaitRecovery(node);
             Forge(node, stolen);
         });
@@ -121,11 +122,12 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
     }
 
     /// <summary>
-    /// When it has recovered it counts as correct; the next replica falls a window of vulnerability later.
+    /// It counts as correct when it has recovered and scrubbed all pages; the next replica falls a window of
+    /// vulnerability later.
     /// </summary>
     private void AwaitRecovery(ReplicaNode node)
     {
-        if (node.IsRecovering || (administrator is not null && node.Replica.IsSilent))
+        if (node.IsRecovering || node.IsChecking || (administrator is not null && node.Replica.IsSilent))
         {
             events.After(PollMicros, () => AwaitRecovery(node));
             return;

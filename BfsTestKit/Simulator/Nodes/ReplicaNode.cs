@@ -34,6 +34,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     private NodePort _port = null!;
     private SimProcess _process = null!;
     private ReplicaStorage _storage = null!;
+    private ImageScrubber _scrubber = null!;
 
     /// <summary>The member changes that the machine was installed with.</summary>
     private IReadOnlyList<MemberChange> _installed = [];
@@ -85,6 +86,11 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     /// </summary>
     public bool IsSilent => _readsOldLog || Replica?.IsSilent == true;
 
+    public ScrubProgress Scrubbing => _scrubber.Progress;
+
+    /// <summary>A check of all pages has not ended yet.</summary>
+    public bool IsChecking { get; private set; }
+
     /// <summary>Views that this replica left, in all its lives.</summary>
     public long ViewChanges => _earlierViewChanges + Replica.Counters.ViewChanges;
 
@@ -101,14 +107,26 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     public void Start()
     {
         Replica.Start(Now);
+        StartScrubbing();
         _process.Later(_random.Below(_timerMicros), OnTimer);
         WakeUpSoon();
+    }
+
+    /// <summary>Scrubs at full speed, as after an operator's recovery.</summary>
+    public void CheckEverything()
+    {
+        IsChecking = true;
+        if (!Crashed)
+        {
+            _scrubber.CheckEverything();
+        }
     }
 
     /// <summary>A clean stop, where <see cref="SimNode.Crash"/> kills the process.</summary>
     public void Stop()
     {
         ReplicaStorage stopping = _storage;
+        Guard(_scrubber.SavePosition);
         Guard(() => stopping.SaveForStop(Replica));
         Crash();
     }
@@ -273,9 +291,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     /// <summary>If it fails, checkers still find the memory of the last process.</summary>
     private void Open(bool recover)
     {
-        SimProcess process = _process;
-        ReplicaStorage storage = Disk.OpenStorage(process, recover,
-            action => process.Later(_random.Below(_random.PerMille(100) ? LongestPostMicros : 1), () => Run(action)));
+        ReplicaStorage storage = Disk.OpenStorage(_process, recover, PosterOf(_process));
         Replica replica;
         try
         {
@@ -291,6 +307,24 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         _earlierViewChanges += Replica?.Counters.ViewChanges ?? 0;
         _storage?.Dispose();
         (_storage, Replica, storage.Saver.Engine) = (storage, replica, replica);
+    }
+
+    private Action<Action> PosterOf(SimProcess process) =>
+        action => process.Later(_random.Below(_random.PerMille(100) ? LongestPostMicros : 1), () => Run(action));
+
+    private void StartScrubbing()
+    {
+        _scrubber = new ImageScrubber(Disk.HostOf(_process), Replica, State,
+            () => DateTime.UnixEpoch.AddTicks(Now.WallNanos / TimeSpan.NanosecondsPerTick), PosterOf(_process))
+        {
+            CheckEnded = _ => IsChecking = false,
+        };
+        _scrubber.Start();
+        if (IsChecking && !_scrubber.Progress.IsFullSpeed)
+        {
+            // Its position was lost.
+            _scrubber.CheckEverything();
+        }
     }
 
     private Replica NewReplica(ReplicaStorage storage)

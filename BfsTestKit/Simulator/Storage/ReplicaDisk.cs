@@ -226,9 +226,11 @@ internal sealed class ReplicaDisk
         };
     }
 
-    internal ReplicaStorage OpenStorage(SimProcess process, bool recovers, Action<Action> post) => ReplicaStorage.Open(
-        new StorageHost(process, Directory, FreeBytes, SaveAfterBytes) { Bulk = new(RegionPages: 64) }, _config,
-        recovers, NullLogger.Instance, post);
+    internal StorageHost HostOf(SimProcess process) =>
+        new(process, Directory, FreeBytes, SaveAfterBytes) { Bulk = new(RegionPages: 64) };
+
+    internal ReplicaStorage OpenStorage(SimProcess process, bool recovers, Action<Action> post) =>
+        ReplicaStorage.Open(HostOf(process), _config, recovers, NullLogger.Instance, post);
 
     internal FileStableStore OpenCounters(SimProcess process) =>
         new(process, Path.Combine(Directory, "stable.store"), _config.N + _config.Clients.Count);

@@ -58,6 +58,12 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
         return new SimFileHandle(this, disk.Find(name)!);
     }
 
+    public void ReadAside(string path, long offset, Span<byte> bytes, bool caches)
+    {
+        using IStorageFile file = Open(path, OpenMode.Read);
+        file.ReadExactly(offset, bytes);
+    }
+
     public bool PrepareForOverwriting(string path) => true;
 
     public void Rename(string from, string to)

@@ -31,6 +31,11 @@ internal sealed class DamageNemesis(World world, Fleet fleet, Nemesis nemesis, S
         fleet.Restart(victim, cleanly);
         (victim.Flaws, victim.MustReplay) = (Flaws.Damaged, default);
         damage();
+        if (random.PerMille(500))
+        {
+            world.Tally.Add("damage: checked at full speed");
+            victim.Node.CheckEverything();
+        }
         return true;
     }
 }

@@ -94,6 +94,34 @@ public sealed class SimulationTests(ITestOutputHelper output)
         return node.Replica is { Counters: { PagesDamaged: > 0, PagesFetched: > 0 }, StateIsWhole: true };
     });
 
+    [Fact]
+    public void A_check_after_a_recovery_repairs_every_bad_sector() => SeedSearch.Find(1, "a bad sector", seed =>
+    {
+        using var simulation = SimProfiles.Simulate(seed, options => options with
+        {
+            FaultyReplicas = 0,
+            Restarts = 0,
+            Recoveries = 0,
+            Intrusions = 0,
+            ImageSavesPerMille = 1000,
+        });
+        ReplicaNode node = simulation.Replicas[1];
+        var random = new SimRandom((ulong)seed);
+        AtEachRequest(simulation, () =>
+        {
+            if (!node.Disk.HasDecayed && !node.IsRecovering && node.Disk.SavedCheckpoint.Value > 0)
+            {
+                node.Crash();
+                node.Disk.Decay(random);
+                node.Restart(recover: true);
+                node.CheckEverything();
+            }
+        });
+        simulation.Run();
+        Assert.True(node.State.Compare(0, node.State.PageCount));
+        return node.Replica.Counters.PagesDamaged > 0;
+    });
+
     /// <summary>A replica must not mistake its retained batches for ones that the others have, or have lost.</summary>
     [Theory]
     [Trait("Category", "Slow")]

@@ -113,7 +113,7 @@ public sealed class FullDiskStartTests
         };
         var posted = new Queue<Action>();
         using var storage = new NoRepStorage(new StorageHost(_machine.Start(), SimulatedMachine.Directory, () => 0),
-            config, recovers: false, NullLogger.Instance, posted.Enqueue);
+            config, NullLogger.Instance, posted.Enqueue);
         _ = storage.Saver.Votes!.RequestSync();
         storage.Pages.Modify(StateBytes - 1, 1)[0] = 1;
         Idle(executed: 1, seconds: 10, fillsDisk: false);

@@ -196,7 +196,7 @@ public sealed class GrowthTests
             var machine = new SimulatedMachine(steps);
             var posted = new Queue<Action>();
             NoRepStorage Start() => new(new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40,
-                PageBytes), config, recovers: false, NullLogger.Instance, posted.Enqueue);
+                PageBytes), config, NullLogger.Instance, posted.Enqueue);
             using (NoRepStorage storage = Start())
             {
                 storage.Pages.Modify(0, 1 << 20).Fill(7);

@@ -53,6 +53,24 @@ public sealed class ReplicaStartTests : IDisposable
     }
 
     [Fact]
+    public void The_start_of_a_recovery_computes_no_digests()
+    {
+        RunAndStop();
+        using ReplicaStorage storage = Node.Disk.OpenStorage(Node.Disk.StartProcess(), recovers: true, _ => { });
+        Assert.Equal((true, 0), (storage.Pages.LastCheckpoint.Value > 0, storage.Saver.PagesChecked));
+    }
+
+    [Fact]
+    public void Scrubbing_continues_where_it_has_stopped()
+    {
+        RunAndStop();
+        ScrubProgress before = Node.Scrubbing;
+        Assert.True(before is { PagesChecked: > 0 } or { LastCompleted: not null });
+        Node.Restart(recover: true);
+        Assert.Equal(before with { PagesInPass = 0 }, Node.Scrubbing with { PagesInPass = 0 });
+    }
+
+    [Fact]
     public void A_power_failure_between_the_stop_and_the_start_of_a_recovery_counts()
     {
         RunAndStop();

@@ -139,16 +139,14 @@ internal sealed class FoundImage : IDisposable
     {
         long founding = foundingBytes / PagedState.PageBytes;
         long pages = disk.Length(StatePart.Image) / PagedState.PageBytes;
-        bool hasGrown = pages > founding && pages <= TreeLayout.MaxPages
-            && disk.TryNextData(StatePart.Image, 0, out _, out _);
+        bool hasGrown = pages > founding && pages <= TreeLayout.MaxPages && disk.NextData(StatePart.Image, 0) >= 0;
         return new TreeLayout(hasGrown ? pages : founding, founding);
     }
 
     private static string? FirstProblem(IStateDisk disk, byte[] metaBytes, StateMeta? meta, long sizeBytes)
     {
         long imageBytes = disk.Length(StatePart.Image);
-        bool blank = meta == null && metaBytes.Length == 0
-            && !disk.TryNextData(StatePart.Image, 0, out _, out _);
+        bool blank = meta == null && metaBytes.Length == 0 && disk.NextData(StatePart.Image, 0) < 0;
         // An interrupted growth leaves only a hole there.
         if (imageBytes > sizeBytes && disk.TryNextData(StatePart.Image, sizeBytes, out _, out _))
         {

@@ -77,6 +77,8 @@ internal sealed class StateDisk : IStateDisk
     public bool TryNextData(StatePart part, long from, out long start, out long end) =>
         _files[(int)part].TryNextData(from, out start, out end);
 
+    public long NextData(StatePart part, long from) => _files[(int)part].NextData(from);
+
     public byte[] ReadMeta()
     {
         if (!_system.Exists(MetaPath))

@@ -25,7 +25,7 @@ public enum StateFileStatus
 /// <summary>Options for opening a state.</summary>
 /// <param name="Cluster">The cluster that the files must belong to; zero for any.</param>
 /// <param name="ComparedBytes">The length of the prefix that is verified against its digests at once.</param>
-/// <param name="ComputesDigests">Recomputes all digests, which reads the whole image; for a recovery.</param>
+/// <param name="ComputesDigests">Recomputes all digests, which reads the whole image.</param>
 /// <param name="OnProgress">Called periodically with the number of pages read to compute digests.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct StateFileOptions(Digest Cluster = default, long ComparedBytes = 0,

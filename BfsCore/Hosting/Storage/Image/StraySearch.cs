@@ -21,7 +21,7 @@ internal sealed class StraySearch(IStateDisk disk, StateMeta meta, IReadOnlySet<
     {
         try
         {
-            return regions.SelectMany(PagesWithData).Concat(logged).Where(page => page < meta.Pages).All(TryJudge);
+            return regions.All(TrySearch) && logged.Where(page => page < meta.Pages).All(TryJudge);
         }
         catch (IOException)
         {
@@ -59,18 +59,33 @@ internal sealed class StraySearch(IStateDisk disk, StateMeta meta, IReadOnlySet<
 
     public void Dispose() => Strays.Dispose();
 
-    private IEnumerable<long> PagesWithData(PageRange region)
+    /// <summary>It never asks where data ends: that may be at the end of the image.</summary>
+    private bool TrySearch(PageRange region)
     {
-        const int PageBytes = PagedState.PageBytes;
-        long from = region.First * PageBytes, to = Math.Min(region.End, meta.Pages) * PageBytes;
-        while (from < to && disk.TryNextData(StatePart.Image, from, out long start, out from))
+        long end = Math.Min(region.End, meta.Pages);
+        for (long page = NextWithData(region.First); page < end; page = NextWithData(page + 1))
         {
-            for (long page = start / PageBytes; page * PageBytes < Math.Min(from, to); page++)
+            if (!TryJudge(page))
             {
-                yield return page;
+                return false;
+            }
+            while (IsUsedSibling(page + 1))
+            {
+                page++;
             }
         }
+        return true;
     }
+
+    private long NextWithData(long page)
+    {
+        long start = page < meta.Pages ? disk.NextData(StatePart.Image, page * PagedState.PageBytes) : -1;
+        return start < 0 ? long.MaxValue : start / PagedState.PageBytes;
+    }
+
+    /// <summary>Whether a page is in the family that was read last, and not zero.</summary>
+    private bool IsUsedSibling(long page) =>
+        TreeLayout.ParentOf(page) == _familyRead && !_family[page % TreeLayout.Fanout].IsZero;
 
     private bool TryJudge(long page)
     {

@@ -21,7 +21,7 @@ public sealed class UnsavedRoomTests
         using var cluster = new InMemoryCluster(config => config with { Durability = Durability.Disk });
         var host = new StorageHost(SystemStorage.Instance, directory.Path, () => 1L << 40, SaveAfterBytes);
         // Nothing that is posted runs, so a save never ends.
-        using var storage = new NoRepStorage(host, cluster.Config, recovers: false, NullLogger.Instance, _ => { });
+        using var storage = new NoRepStorage(host, cluster.Config, NullLogger.Instance, _ => { });
         ((VoteLogFile)storage.Saver.Votes!).Sync();
         long dirty = 0, logged = 0;
         while (dirty <= SaveAfterBytes)

@@ -206,10 +206,9 @@ public sealed class RecoveryGuardTests : IDisposable
 
     [Fact]
     [Trait("Category", "Slow")]
-    public async Task The_watchdog_insists_only_with_enough_others_to_end_the_recovery()
+    public async Task An_overdue_recovery_waits_while_f_replicas_are_missing()
     {
-        _answers[2] = _answers[2] with { Activity = ReplicaActivity.Silent };
-        _answers[3] = _answers[3] with { Activity = ReplicaActivity.Silent };
+        _answers[2] = _answers[2] with { Activity = ReplicaActivity.Fetching };
         await StartAsync();
         Task watching = _monitor!.WatchAsync();
         // It asks once a second, and is overdue from the third time on.
@@ -219,6 +218,74 @@ public sealed class RecoveryGuardTests : IDisposable
         ClusterFixture.WaitFor(() => _replica.Stops > 0);
         await _monitor.StopAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching);
+    }
+
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(2, false)]
+    public async Task A_replica_that_is_down_is_recovered_if_the_rest_of_a_quorum_takes_part(int missing, bool may)
+    {
+        MonitorAnswer?[] answers = [.. _answers.Select((answer, i) => i <= missing ? null : (MonitorAnswer?)answer)];
+        string? obstacle = await new RecoveryAdmission(s_id, _replica).FirstObstacleAsync(_config, answers, true);
+        Assert.Equal(may, obstacle is null);
+    }
+
+    [Fact]
+    public async Task A_monitor_gives_way_to_one_that_has_decided_at_the_same_moment()
+    {
+        await StartAsync();
+        _replica.OnAnnounce = () =>
+            _answers[2] = _answers[2] with { Recovery = new RecoveryReport { Phase = RecoveryPhase.Estimation } };
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(() => RecoverAsync(force: false));
+        Assert.Contains("replica 2 is recovering", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(0, _replica.Stops);
+        Assert.Equal([ControlLine.Announce, ControlLine.Withdraw], _replica.Received);
+    }
+
+    [Fact]
+    public async Task A_check_of_all_pages_that_never_ends_does_not_hold_up_the_watchdog()
+    {
+        await StartAsync();
+        _replica.EndsChecks = false;
+        Task<RecoveryRecord> recovery = RecoverAsync(force: true);
+        ClusterFixture.WaitFor(() => _replica.Received.Contains(ControlLine.Check));
+        RecoveryRecord scheduled = await _monitor!.RecoverAsync(new("watchdog", null), force: false, _ => { });
+        Assert.Equal((null, 2, false), (scheduled.Error, _replica.Stops, recovery.IsCompleted));
+        Assert.Single(_replica.Received, ControlLine.Check);
+        _replica.OnLine!(new ControlLine { Kind = ControlLine.Damaged, Pages = [7], PagesCorrupt = 1 });
+        _replica.OnLine(new ControlLine { Kind = ControlLine.Checked, PagesChecked = 9 });
+        RecoveryRecord record = await recovery;
+        Assert.Equal((null, 9, 1), (record.Error, record.PagesChecked, record.PagesCorrupt));
+        Assert.Equal(new CorruptPage(7, "a file"), Assert.Single(record.CorruptPages));
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
+    public async Task A_recovery_that_keeps_fetching_is_not_given_up_but_restarted_on_schedule()
+    {
+        _config = _config with { RecoveryAlarmSeconds = 1 };
+        _answers[0] = _answers[0] with { Recovery = new RecoveryReport { Phase = RecoveryPhase.CheckAndFetch } };
+        await StartAsync();
+        Task<RecoveryRecord> recovery = RecoverAsync(force: true);
+        ClusterFixture.WaitFor(() => _replica.Stops > 1 || recovery.IsCompleted);
+        _answers[0] = _answers[1] with { Id = 0 };
+        RecoveryRecord record = await recovery;
+        Assert.Equal((null, 2), (record.Error, _replica.Stops));
+    }
+
+    [Fact]
+    public async Task A_replica_that_had_to_be_killed_loses_its_claim_to_a_complete_pass()
+    {
+        string path = _directory.Replica(s_id);
+        DateTime then = DateTime.UtcNow.AddHours(-1);
+        Assert.True(new ScrubPosition(5, 6, false, then, then, then).TryWrite(SystemStorage.Instance, path));
+        await StartAsync();
+        await RecoverAsync(force: true);
+        Assert.Equal(then, ScrubPosition.Read(SystemStorage.Instance, path, DateTime.UtcNow).LastCompleted);
+        _replica.Saves = false;
+        await RecoverAsync(force: true);
+        Assert.Equal(new ScrubPosition(5, 6, false, null, null, null),
+            ScrubPosition.Read(SystemStorage.Instance, path, DateTime.UtcNow));
     }
 
     [Fact]
@@ -329,7 +396,7 @@ public sealed class RecoveryGuardTests : IDisposable
     private async Task AnswerAsync(int replica)
     {
         byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-        while (true)
+        for (long pages = 0; ; pages++)
         {
             UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
             if (MonitorProtocol.TryReadQuery(query.Buffer, out ulong nonce))
@@ -338,7 +405,7 @@ public sealed class RecoveryGuardTests : IDisposable
                 {
                     _queries[nonce] = true;
                 }
-                MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica]);
+                MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica] with { TransferPages = pages });
                 await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
             }
         }
@@ -350,6 +417,15 @@ public sealed class RecoveryGuardTests : IDisposable
 
         /// <summary>The last line of a start that fails; null if it succeeds.</summary>
         public Func<ControlLine?> Boot { get; set; } = () => null;
+
+        public Action? OnAnnounce { get; set; }
+
+        public bool EndsChecks { get; set; } = true;
+
+        public bool Saves { get; set; } = true;
+
+        /// <summary>The kinds of the monitor's lines.</summary>
+        public ConcurrentQueue<string> Received { get; } = [];
 
         public int Stops { get; private set; }
 
@@ -379,7 +455,7 @@ public sealed class RecoveryGuardTests : IDisposable
         public Task<bool> SaveAndEndAsync(TimeSpan patience)
         {
             (IsRunning, Stops) = (false, Stops + 1);
-            return Task.FromResult(true);
+            return Task.FromResult(Saves);
         }
 
         public void Exit(int code)
@@ -388,7 +464,23 @@ public sealed class RecoveryGuardTests : IDisposable
             OnUnexpectedEnd!(code);
         }
 
-        public void Send(ControlLine line) => Assert.Fail("there are no damaged pages to describe");
+        public void Send(ControlLine line)
+        {
+            Received.Enqueue(line.Kind);
+            switch (line.Kind)
+            {
+                case ControlLine.Announce:
+                    OnAnnounce?.Invoke();
+                    OnLine!(new ControlLine { Kind = ControlLine.Announced });
+                    break;
+                case ControlLine.Check when EndsChecks:
+                    OnLine!(new ControlLine { Kind = ControlLine.Checked });
+                    break;
+                case ControlLine.Describe:
+                    OnLine!(new ControlLine { Kind = ControlLine.Described, Texts = ["a file"] });
+                    break;
+            }
+        }
 
         public Task StopAsync()
         {

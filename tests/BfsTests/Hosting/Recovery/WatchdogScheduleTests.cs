@@ -54,7 +54,7 @@ public sealed class WatchdogScheduleTests
     }
 
     /// <summary>
-    /// A replica that never answers, or always says that it recovers, postpones one turn of each other.
+    /// A replica that never answers, or always says that it recovers, postpones one turn of each other if f > 1.
     /// </summary>
     [Fact]
     public void Recoveries_are_not_postponed_for_ever()
