@@ -11,10 +11,19 @@ internal sealed class AnswerBudget(int n, long most, long perPeriod, long period
     private readonly long[] _left = [.. Enumerable.Repeat(most, n)];
     private long _periodStartMicros;
 
-    /// <summary>
-    /// Charges an answer if enough is left. One that exceeds the capacity needs a full bucket, and overdraws it.
-    /// </summary>
+    /// <summary>Charges an answer if the bucket <see cref="Covers"/> it.</summary>
     public bool TrySpend(ReplicaId replica, long amount, long nowMicros)
+    {
+        if (!Covers(replica, amount, nowMicros))
+        {
+            return false;
+        }
+        _left[replica.Value] -= amount;
+        return true;
+    }
+
+    /// <summary>An answer that exceeds the capacity needs a full bucket, and overdraws it.</summary>
+    public bool Covers(ReplicaId replica, long amount, long nowMicros)
     {
         long periods = (nowMicros - _periodStartMicros) / periodMicros;
         if (periods > 0)
@@ -22,12 +31,7 @@ internal sealed class AnswerBudget(int n, long most, long perPeriod, long period
             _periodStartMicros += periods * periodMicros;
             Give(periods > most / perPeriod ? most : periods * perPeriod);
         }
-        if (_left[replica.Value] < Math.Min(amount, most))
-        {
-            return false;
-        }
-        _left[replica.Value] -= amount;
-        return true;
+        return _left[replica.Value] >= Math.Min(amount, most);
     }
 
     /// <summary>Refills all buckets by an amount.</summary>

@@ -85,7 +85,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
             parts.OwnViewChange.AnnounceIfHeldBack();
         }
         parts.Checkpoints.CheckStable(seq);
-        if (parts.Machine.Diverged)
+        if (!parts.Machine.IsWhole)
         {
             parts.Transfers.Consider(stuck: false);
         }

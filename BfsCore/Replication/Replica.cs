@@ -109,7 +109,7 @@ public sealed class Replica : IServerEngine
     public long TransferPartsUnknown => _parts.Fetch.PartitionsUnknown;
 
     /// <summary>An estimate of the pages that the running transfer has yet to fetch.</summary>
-    internal long TransferPagesLeft => _parts.Fetch.PagesMissing;
+    internal long TransferPagesLeft => _parts.Fetch.PagesLeft;
 
     /// <summary>
     /// The state was fetched, and the log does not lead to it: the host must save the image of the stable checkpoint.
@@ -204,6 +204,13 @@ public sealed class Replica : IServerEngine
     {
         get => _core.Host.HasRoomForLargeStep;
         set => _core.Host.HasRoomForLargeStep = value;
+    }
+
+    /// <summary>Takes a large transfer to the disk in steps; without it, a transfer stays in memory.</summary>
+    internal IPartialSaves? PartialSaves
+    {
+        get => _core.Host.PartialSaves;
+        set => _core.Host.PartialSaves = value;
     }
 
     /// <summary>The scale of backpressure. Simulations lower it, to reach its limits with little data.</summary>

@@ -93,15 +93,17 @@ internal sealed class ReplicaComponents
         Testifier = new(core, machine);
 
         // Checkpoints
-        FetchAnswers = new(core, pages, machine);
-        Fetch = new(core, pages, machine, checkpointVotes);
+        var pins = new CheckpointPins(config, core.Clock, pages);
+        FetchAnswers = new(core, pages, machine, pins);
         var durableCheckpoints = new DurableCheckpoints(core, pages, machine, checkpointVotes, disk, diskReports);
         ICheckpointRule checkpointRule =
             Choose<ICheckpointRule>(new VotedCheckpoints(core, checkpointVotes), durableCheckpoints);
+        Fetch = new(core, pages, machine, new FetchRequests(core, checkpointVotes),
+            new TransferSaves(core, pages, machine, checkpointRule));
         var provisional = new ProvisionalCheckpoint(core.Quorums, core.Marks, core.Mode, core.Wal, machine, Sync,
             checkpointRule);
         var stable = new StableCheckpoints(core, pages, machine, checkpointVotes, certificates, sets, oldBatches,
-            reproposals, Decided, Status, provisional, FetchAnswers);
+            reproposals, Decided, Status, provisional, pins);
         Checkpoints = new(core, pages, machine, checkpointVotes, certificates, Sync, stable, checkpointRule);
         Scrubber = new(core, pages, machine, Schedule, Status);
         var installer = new StateInstaller(core.N, core.Host, core.Events, machine, pending, Proposer, Agreement,

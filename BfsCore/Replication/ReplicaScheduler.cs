@@ -28,6 +28,7 @@ internal sealed class ReplicaScheduler
             new(parts.StatusTimer.Tick, () => parts.Schedule.DeadlineMicros),
             new(parts.Rejoin.Tick, () => parts.Queries.DeadlineMicros, Polls: true),
             new(parts.Transfers.Tick, () => parts.Fetch.DeadlineMicros, Polls: true),
+            new(parts.FetchAnswers.Tick, () => parts.FetchAnswers.DeadlineMicros),
             new(parts.Scrubber.Tick, () => parts.Scrubber.DeadlineMicros),
         ];
     }

@@ -8,8 +8,6 @@ internal sealed unsafe class CheckpointChain : IDisposable
 {
     private const int PageBytes = PageMemory.PageBytes;
 
-    private static readonly byte[] ZeroPage = new byte[PageBytes];
-
     private readonly PageMemory _memory;
     private readonly PartitionTree _tree;
     private readonly WriteEpoch _epoch;
@@ -266,6 +264,6 @@ internal sealed unsafe class CheckpointChain : IDisposable
     private ReadOnlySpan<byte> ContentOf(CheckpointCopies copies, int slot)
     {
         CopyFromImage(copies, slot);
-        return copies.Copy(slot) == null ? ZeroPage : new ReadOnlySpan<byte>(copies.Copy(slot), PageBytes);
+        return copies.Copy(slot) == null ? PageMemory.Zeros : new ReadOnlySpan<byte>(copies.Copy(slot), PageBytes);
     }
 }

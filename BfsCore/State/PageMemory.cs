@@ -9,11 +9,15 @@ internal sealed unsafe class PageMemory : IDisposable
     /// <summary>A move releases the old memory in steps of this size: a fetched state may fill all there is.</summary>
     private const int ReleasedPages = 512;
 
+    private static readonly byte[] ZeroPage = new byte[PageBytes];
+
     private SparseMemory? _anonymous;
     private readonly SortedSet<long> _damaged = [];
 
     /// <param name="image">Null for anonymous memory.</param>
     public PageMemory(long pages, IPageMemory? image) => Attach(pages, image);
+
+    public static ReadOnlySpan<byte> Zeros => ZeroPage;
 
     public byte* Start { get; private set; }
 

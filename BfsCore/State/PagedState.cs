@@ -353,12 +353,33 @@ public sealed unsafe class PagedState : IDisposable
     public void InstallPage(long page, ReadOnlySpan<byte> content, in Digest digest)
     {
         BfsAssert.That(page >= 0 && page < PageCount && content.Length == PageBytes);
-        BeforeInstall?.Invoke(page);
+        if (!IsPartial)
+        {
+            BeforeInstall?.Invoke(page);
+        }
         _verifier?.Verify(page);
         _memory.MarkRepaired(page);
         content.CopyTo(Modify(page << PageBits, PageBytes));
         _epoch.SetDigest(page, digest);
     }
+
+    /// <summary>Like <see cref="InstallPage"/> for zeros, without touching the page's memory.</summary>
+    /// <returns>False if the page is not in the image, or may be evidence of damage.</returns>
+    internal bool TryInstallZerosLazily(long page)
+    {
+        if (!(IsTrusted || IsPartial) || !_unsaved.TryClearLazily(page))
+        {
+            return false;
+        }
+        _epoch.SetDigest(page, default);
+        return true;
+    }
+
+    /// <inheritdoc cref="StateRepair.IsPartial"/>
+    internal bool IsPartial => _repair.IsPartial;
+
+    /// <inheritdoc cref="StateRepair.KeepPartial"/>
+    internal void KeepPartial() => _repair.KeepPartial();
 
     /// <summary>The digest of a page's current content, which must be known.</summary>
     internal Digest CurrentPageDigest(long page)

@@ -10,19 +10,31 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
 {
     public bool IsTrusted { get; private set; } = true;
 
+    /// <summary>
+    /// A transfer has replaced part of the newest checkpoint for good. The state is not trusted, but has its number.
+    /// </summary>
+    public bool IsPartial { get; private set; }
+
     private SeqNum LastCheckpoint => checkpoints.Newest.Number;
 
     public bool TryCompleteTransfer(SeqNum n, in Digest root)
     {
         BfsAssert.That(n >= LastCheckpoint);
+        // A save reads the digests of the newest checkpoint from the tree.
+        checkpoints.FinishPinnedRead();
         hasher.HashModified(checkpoints.Newest);
+        bool wasTrusted = IsTrusted;
         IsTrusted = tree[0, 0] == root && !memory.IsDamaged;
+        IsPartial &= !IsTrusted;
         if (IsTrusted && n > LastCheckpoint)
         {
             checkpoints.Append(n);
+            if (!wasTrusted)
+            {
+                checkpoints.DiscardBefore(n);
+            }
             return true;
         }
-        checkpoints.FinishPinnedRead();
         checkpoints.AmendNewest();
         if (memory.IsDamaged)
         {
@@ -33,6 +45,20 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
             RehashAll();
         }
         return IsTrusted;
+    }
+
+    /// <summary>
+    /// Gives up the held checkpoints: what a transfer has installed so far becomes part of the newest, and can be
+    /// saved.
+    /// </summary>
+    public void KeepPartial()
+    {
+        checkpoints.FinishPinnedRead();
+        hasher.HashModified(checkpoints.Newest);
+        checkpoints.AmendNewest();
+        DiscardOlderCheckpoints();
+        RehashDamaged();
+        (IsTrusted, IsPartial) = (false, true);
     }
 
     /// <returns>How many pages did not match their digests.</returns>
@@ -66,6 +92,8 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         unsaved.Materialize(page);
         IsTrusted = false;
         hasher.RehashPath(page);
+        // The saved digests must describe it too.
+        unsaved.Dirty.Add(page);
     }
 
     public void RehashDamaged()
@@ -101,7 +129,7 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         }
         memory.ClearDamage();
         hasher.RehashFamilies(families);
-        IsTrusted = true;
+        (IsTrusted, IsPartial) = (true, false);
     }
 
     /// <summary>Rehashing logs no old digests, so it would invalidate older checkpoints.</summary>

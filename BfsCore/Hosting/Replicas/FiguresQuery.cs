@@ -39,7 +39,7 @@ internal sealed class FiguresQuery(ReplicaId id, UdpTransport transport, EventLo
     {
         bool isUnsaved = replica is { ImageNeeded: true } && !IsFetching;
         _unsavedSinceMicros = isUnsaved ? _unsavedSinceMicros ?? nowMicros : null;
-        _failingSinceMicros = saver.LastSaveFailed ? _failingSinceMicros ?? nowMicros : null;
+        _failingSinceMicros = saver.Failures > 0 ? _failingSinceMicros ?? nowMicros : null;
     }
 
     private ReplicaFigures Collect(Instant now)

@@ -13,9 +13,6 @@ namespace BfsCore.Hosting.Replicas;
 /// </summary>
 internal sealed class ReplicaStorage : IDisposable
 {
-    /// <summary>Unsaved state may take at most this fraction (1/n) of the memory.</summary>
-    private const int MemoryPart = 4;
-
     /// <summary>A longer log takes more than 0.1 s to replay.</summary>
     private const long LongLogBytes = 4 << 20;
 
@@ -52,7 +49,7 @@ internal sealed class ReplicaStorage : IDisposable
             Dispose();
             throw;
         }
-        if (!Pages.IsTrusted)
+        if (!Pages.IsTrusted && !Pages.IsPartial)
         {
             _logger.LogWarning("rejoining by state transfer: pages that differ are fetched from the other replicas");
         }
@@ -92,6 +89,7 @@ internal sealed class ReplicaStorage : IDisposable
     public string? ReplayLog(Replica replica)
     {
         _replica = replica;
+        replica.PartialSaves = new PartialSaves(Saver, _file);
         if (_votes!.HasLostRecords && !_toleratesLiars)
         {
             _logger.LogError("its vote log is damaged: this replica is blank until it has caught up; check the disk");
@@ -167,7 +165,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// <exception cref="IOException">The unsaved state is too large for that.</exception>
     private void ContinueInMemory()
     {
-        if (_file.UnsavedBytes > GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart)
+        if (!Saver.FitsInMemory)
         {
             throw new IOException($"the disk is full, and {_file.UnsavedBytes >> 20} MB that are to be saved are too "
                 + "much for the memory: make room on the disk");
@@ -196,7 +194,7 @@ internal sealed class ReplicaStorage : IDisposable
     public void OnSecond(Replica replica)
     {
         Saver.OnSecond();
-        if (replica.ImageNeeded || replica.StableCheckpoint > _file.SavedCheckpoint)
+        if (replica.ImageNeeded || IsImageBehind)
         {
             TrySaving(replica);
         }
@@ -209,7 +207,7 @@ internal sealed class ReplicaStorage : IDisposable
             Saver.Try(() =>
             {
                 _ = _log.RequestSync();
-                if (replica.StableCheckpoint > _file.SavedCheckpoint)
+                if (IsImageBehind)
                 {
                     BeginSave(replica.StableCheckpoint, replica.LastExecuted.Value);
                 }
@@ -260,7 +258,7 @@ internal sealed class ReplicaStorage : IDisposable
     private void RestartLog()
     {
         if (_replica!.StateIsWhole && _file.SavedCheckpoint == _replica.StableCheckpoint
-            && _file.SavedCheckpoint == _replica.LowWaterMark && !_log.LacksImage)
+            && _file.SavedCheckpoint == _replica.LowWaterMark && !_file.IsPartial && !_log.LacksImage)
         {
             _replica.RestartLog();
         }
@@ -284,6 +282,8 @@ internal sealed class ReplicaStorage : IDisposable
             TrySaving(_replica);
         }
     }
+
+    private bool IsImageBehind => _replica!.StableCheckpoint > _file.SavedCheckpoint || _file.IsPartial;
 
     /// <summary>
     /// A rotation logs the whole window's batches again, and appends go to both generations during the save. So the log

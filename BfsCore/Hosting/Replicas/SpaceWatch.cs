@@ -46,7 +46,7 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     /// <summary>This replica's share of the free disk space.</summary>
     public long FreeBytes { get; private set; } = host.FreeBytes();
 
-    private long SaveThresholdBytes =>
+    public long SaveThresholdBytes =>
         Math.Min(Math.Max(FreeBytes / UnsavedPart, MinThresholdBytes), host.SaveAfterBytes);
 
     private long ClearedMemoryBytes => file.ClearedBytes / ClearedMemoryPart;
@@ -108,6 +108,19 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
         }
         file.JournalBytes = Math.Clamp(FreeBytes / 4, StateFile.ReserveBytes, StateFile.BusyJournalBytes);
         LimitLog();
+    }
+
+    /// <summary>In place of <see cref="Update"/>, while the state is not whole and its usage is unknown.</summary>
+    public void UpdateFreeBytes()
+    {
+        try
+        {
+            FreeBytes = host.FreeBytes();
+        }
+        catch (IOException)
+        {
+            // As in Update.
+        }
     }
 
     /// <summary>Tells the log how much it may retain. A start needs that too, because it logs batches.</summary>

@@ -11,6 +11,9 @@ namespace BfsCore.Hosting.Replicas;
 /// </summary>
 internal sealed class StateSaver
 {
+    /// <summary>Unsaved state may take at most this fraction (1/n) of the memory.</summary>
+    private const int MemoryPart = 4;
+
     /// <summary>A failed save is retried with exponential backoff, not at each checkpoint.</summary>
     private const long FirstRetryMillis = 1_000;
     private const long MaxRetryMillis = 30_000;
@@ -87,8 +90,11 @@ internal sealed class StateSaver
 
     public long Saves { get; private set; }
 
-    /// <summary>The last background save could not begin, or has ended without success.</summary>
-    public bool LastSaveFailed { get; private set; }
+    /// <summary>How many background saves in a row could not begin, or have ended without success.</summary>
+    public int Failures { get; private set; }
+
+    /// <summary>Whether the replica can continue with what is unsaved.</summary>
+    public bool FitsInMemory => _file.UnsavedBytes <= GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart;
 
     /// <summary>Called on the server's thread when a background save has ended, successfully or not.</summary>
     public Action? Ended { get; set; }
@@ -132,7 +138,7 @@ internal sealed class StateSaver
         }
         catch (IOException)
         {
-            LastSaveFailed = true;
+            Failures++;
             throw;
         }
         _post(WriteIncrementally);
@@ -198,16 +204,25 @@ internal sealed class StateSaver
 
     private void TellSpace()
     {
-        if (!_file.IsSaving && Engine is { SpaceUsed: { } used } engine)
+        if (Pages.IsPartial)
+        {
+            Space.UpdateFreeBytes();
+            RetryIfThereIsSpace();
+        }
+        else if (!_file.IsSaving && Engine is { SpaceUsed: { } used } engine)
         {
             Space.Update(used, _log?.PlacedSinceSaveBytes ?? 0);
             SpaceLeftBytes = Math.Max(0, Space.LimitBytes - used);
-            if (Space.FreeBytes > _file.UnsavedBytes)
-            {
-                // There is space again, so a failed save can be retried at once.
-                _retryMillis = 0;
-            }
+            RetryIfThereIsSpace();
             engine.TellSpace(Space.LimitBytes);
+        }
+    }
+
+    private void RetryIfThereIsSpace()
+    {
+        if (Space.FreeBytes > _file.UnsavedBytes)
+        {
+            _retryMillis = 0;
         }
     }
 
@@ -283,7 +298,7 @@ internal sealed class StateSaver
 
     private void EndSave(bool saved)
     {
-        LastSaveFailed = !saved;
+        Failures = saved ? 0 : Failures + 1;
         if (saved)
         {
             Try(NoteSaved);

@@ -17,6 +17,12 @@ internal interface ICheckpointRule
     /// <summary>The highest checkpoint above a number that may be fetched; without one, that number.</summary>
     bool TryFindTarget(SeqNum above, out SeqNum seq, out Digest digest);
 
+    /// <summary>
+    /// Whether a target that so many others have announced shows that a quorum has stored this replica's stable
+    /// checkpoint or a later one without it, so that no view needs its state.
+    /// </summary>
+    bool ShowsThatQuorumIsAhead(SeqNum target, int announcers);
+
     /// <summary>Takes a CHECKPOINT message that is no vote, if it is one.</summary>
     /// <param name="seq">The checkpoint that is now known to be stable; zero if the message was dropped.</param>
     bool TryTakeNotice(ReadOnlySpan<byte> message, out SeqNum seq);
@@ -42,6 +48,13 @@ internal sealed class VotedCheckpoints(ReplicaCore core, CheckpointVotes votes) 
 
     public bool TryFindTarget(SeqNum above, out SeqNum seq, out Digest digest) =>
         votes.TryFindAhead(above, core.Mode.Believable, out seq, out digest);
+
+    /// <summary>
+    /// A silent replica must not force a large transfer into memory. One of f+1 is correct, and its batches have
+    /// committed, so a quorum's low water marks are at most L below the target: beyond this replica's whole log.
+    /// </summary>
+    public bool ShowsThatQuorumIsAhead(SeqNum target, int announcers) => announcers >= core.Quorums.Quorum
+        || (announcers >= core.Quorums.Weak && target > core.Marks.Low + (2 * core.Config.LogSize));
 
     public bool TryTakeNotice(ReadOnlySpan<byte> message, out SeqNum seq)
     {
@@ -84,6 +97,9 @@ internal sealed class DurableCheckpoints(ReplicaCore core, PagedState pages, Sta
         }
         return seq > above;
     }
+
+    /// <summary>Only stable checkpoints are fetched.</summary>
+    public bool ShowsThatQuorumIsAhead(SeqNum target, int announcers) => announcers > 0;
 
     public void NoteViewStart(SeqNum seq, in Digest digest) => _notices[core.Id.Value] = (seq, digest);
 

@@ -5,18 +5,11 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Serves FETCH messages (§5.3.2), rate-limited. They are answered at once, ahead of queued requests, so that a lagging
-/// replica catches up under full load (pitfall 29).
+/// Serves FETCH messages (§5.3.2), ahead of queued requests, so that a lagging replica catches up under full load
+/// (pitfall 29). Each replica's messages wait in a queue of one window for the rate limit and for the disk.
 /// </summary>
-internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMachine machine)
+internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointPins pins)
 {
-    /// <summary>How long a checkpoint stays pinned after a replica's last FETCH for it (pitfall 29).</summary>
-    private const long PinMicros = 3_000_000;
-
-    /// <summary>Pinning stops at this many held checkpoints, or this many copied pages (256 MB).</summary>
-    private const int MaxPinnedCheckpoints = 16;
-    private const long MaxPinnedCopies = 65_536;
-
     /// <summary>
     /// The rate limit per replica, in pages per interval: 62 MB/s. A full state transfer uses at least two sources,
     /// which together fill a gigabit link.
@@ -30,15 +23,23 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
     /// </summary>
     private const int SparePages = RatePages / 8;
 
-    private readonly SeqNum[] _pinned = new SeqNum[core.N];
-    private readonly long[] _pinnedUntilMicros = new long[core.N];
+    private readonly Queue<Question>[] _waiting = [.. Enumerable.Range(0, core.N).Select(_ => new Queue<Question>())];
+    private readonly int[] _waitingPages = new int[core.N];
     private readonly AnswerBudget _rateLimit = new(core.N, RatePages, RatePages, RateIntervalMicros);
     private (long Pages, AnswerBudget Budget) _totalLimit = TotalLimitFor(core.N, pages.PageCount);
     private long _pagesModified;
 
+    /// <summary>An authentic FETCH.</summary>
+    private readonly record struct Question(ReplicaId Replica, SeqNum Checkpoint, int Level, long Index, ulong Mask)
+    {
+        public int Cost => FetchSources.CostOf(Mask);
+    }
+
+    public long DeadlineMicros { get; private set; } = long.MaxValue;
+
     public void OnFetch(ReadOnlySpan<byte> message)
     {
-        if (!Fetch.TryParse(message, core.N, out Fetch fetch) || !MayExist(fetch))
+        if (!Fetch.TryParse(message, core.N, out Fetch fetch) || !MayExist(QuestionOf(fetch)))
         {
             core.Inbox.Drop(DropReason.Malformed);
             return;
@@ -47,26 +48,40 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         {
             return;
         }
-        if (!machine.IsWhole || !pages.HasCheckpoint(fetch.Checkpoint) || fetch.Checkpoint > machine.LastCommitted)
+        // Also if it comes too late for this checkpoint: the next that it asks for is then still here.
+        pins.Pin(fetch.Replica, fetch.Checkpoint);
+        Question question = QuestionOf(fetch);
+        if (_waitingPages[fetch.Replica.Value] + question.Cost > FetchSources.MaxWindow)
         {
-            core.Inbox.Drop(DropReason.OutsideWaterMarks, fetch.Replica);
+            core.Inbox.Drop(DropReason.OverBudget, fetch.Replica);
             return;
         }
-        // The message counts levels from the checkpoint's root, which may lie below the local one.
-        int level = pages.SkipTransparent(fetch.Checkpoint, 0) + fetch.Level;
-        if (!Exists(fetch, level))
-        {
-            core.Inbox.Drop(DropReason.Malformed, fetch.Replica);
-            return;
-        }
-        Answer(fetch, level, core.NowMicros);
+        _waiting[fetch.Replica.Value].Enqueue(question);
+        _waitingPages[fetch.Replica.Value] += question.Cost;
+        Serve(fetch.Replica.Value);
     }
+
+    public void Tick()
+    {
+        if (DeadlineMicros == long.MaxValue)
+        {
+            return;
+        }
+        DeadlineMicros = long.MaxValue;
+        for (int replica = 0; replica < core.N; replica++)
+        {
+            Serve(replica);
+        }
+    }
+
+    private static Question QuestionOf(in Fetch fetch) =>
+        new(fetch.Replica, fetch.Checkpoint, fetch.Level, fetch.Index, fetch.Mask);
 
     private static (long, AnswerBudget) TotalLimitFor(int n, long pages) =>
         (pages, new AnswerBudget(n, Math.Max(pages, RatePages), SparePages, RateIntervalMicros));
 
     /// <summary>Whether the partition exists below any of the possible roots.</summary>
-    private bool MayExist(in Fetch fetch)
+    private bool MayExist(in Question fetch)
     {
         for (int root = 0; root <= pages.AddedLevels; root++)
         {
@@ -78,26 +93,41 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         return false;
     }
 
-    private bool Exists(in Fetch fetch, int level) => level < pages.Levels - 1 && fetch.Index < pages.NodesAt(level)
+    private bool Exists(in Question fetch, int level) => level < pages.Levels - 1 && fetch.Index < pages.NodesAt(level)
         && (fetch.Mask == 0 || level == pages.Levels - 2);
 
-    private void Answer(in Fetch fetch, int level, long nowMicros)
+    private void Serve(int replica)
     {
-        if (_totalLimit.Pages != pages.PageCount)
+        Queue<Question> waiting = _waiting[replica];
+        while (waiting.TryPeek(out Question next) && TryAnswer(next))
         {
-            _totalLimit = TotalLimitFor(core.N, pages.PageCount);
+            _waitingPages[replica] -= waiting.Dequeue().Cost;
         }
-        _totalLimit.Budget.Give(pages.PagesModified - _pagesModified);
-        _pagesModified = pages.PagesModified;
-        int cost = FetchSources.CostOf(fetch.Mask);
-        if (!_rateLimit.TrySpend(fetch.Replica, cost, nowMicros)
-            || !_totalLimit.Budget.TrySpend(fetch.Replica, cost, nowMicros))
+        if (waiting.Count > 0)
         {
-            core.Inbox.Drop(DropReason.OverBudget, fetch.Replica);
-            return;
+            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + (RateIntervalMicros / 4));
         }
-        _pinned[fetch.Replica.Value] = fetch.Checkpoint;
-        _pinnedUntilMicros[fetch.Replica.Value] = nowMicros + PinMicros;
+    }
+
+    /// <returns>False if it has to wait; true if it was answered or dropped.</returns>
+    private bool TryAnswer(in Question fetch)
+    {
+        if (!machine.IsWhole || !pages.HasCheckpoint(fetch.Checkpoint) || fetch.Checkpoint > machine.LastCommitted)
+        {
+            core.Inbox.Drop(DropReason.OutsideWaterMarks, fetch.Replica);
+            return true;
+        }
+        // The message counts levels from the checkpoint's root, which may lie below the local one.
+        int level = pages.SkipTransparent(fetch.Checkpoint, 0) + fetch.Level;
+        if (!Exists(fetch, level))
+        {
+            core.Inbox.Drop(DropReason.Malformed, fetch.Replica);
+            return true;
+        }
+        if (!TrySpend(fetch))
+        {
+            return false;
+        }
         if (fetch.Mask == 0)
         {
             SendMetaData(fetch, fetch.Index == 0 ? pages.SkipTransparent(fetch.Checkpoint, level) : level);
@@ -106,9 +136,23 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         {
             SendPages(fetch);
         }
+        return true;
     }
 
-    private void SendMetaData(in Fetch fetch, int level)
+    private bool TrySpend(in Question fetch)
+    {
+        if (_totalLimit.Pages != pages.PageCount)
+        {
+            _totalLimit = TotalLimitFor(core.N, pages.PageCount);
+        }
+        _totalLimit.Budget.Give(pages.PagesModified - _pagesModified);
+        _pagesModified = pages.PagesModified;
+        return _totalLimit.Budget.Covers(fetch.Replica, fetch.Cost, core.NowMicros)
+            && _rateLimit.TrySpend(fetch.Replica, fetch.Cost, core.NowMicros)
+            && _totalLimit.Budget.TrySpend(fetch.Replica, fetch.Cost, core.NowMicros);
+    }
+
+    private void SendMetaData(in Question fetch, int level)
     {
         int size = MetaData.WriteHeader(core.Outbox.Buffer, fetch.Checkpoint, fetch.Level, fetch.Index, core.Id);
         Span<byte> children = core.Outbox.Buffer.AsSpan(MetaData.HeaderBytes, MetaData.ChildrenBytes);
@@ -124,7 +168,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         core.Outbox.Forward(fetch.Replica, core.Outbox.Buffer.AsSpan(0, size));
     }
 
-    private void SendPages(in Fetch fetch)
+    private void SendPages(in Question fetch)
     {
         long first = fetch.Index * PagedState.Fanout;
         ulong rest = fetch.Mask;
@@ -150,25 +194,5 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
                 core.Counters.PagesSent += count;
             }
         }
-    }
-
-    /// <summary>
-    /// The oldest checkpoint to retain: the stable one or, within bounds, an earlier one that is pinned.
-    /// </summary>
-    public SeqNum OldestNeeded(SeqNum stable)
-    {
-        SeqNum keepFrom = stable;
-        // Before a save punches cleared pages, it copies them for each earlier checkpoint that is held.
-        long copies = pages.CopiesHeld + pages.ClearedPages;
-        for (int i = 0; i < core.N; i++)
-        {
-            if (_pinnedUntilMicros[i] > core.NowMicros && _pinned[i] < keepFrom
-                && stable - _pinned[i] < (long)MaxPinnedCheckpoints * core.Config.CheckpointPeriod
-                && copies < MaxPinnedCopies)
-            {
-                keepFrom = _pinned[i];
-            }
-        }
-        return keepFrom;
     }
 }

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <summary>Makes a checkpoint stable: moves the water marks, and discards what lies below (§2.3.4).</summary>
 internal sealed class StableCheckpoints(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes,
     StableCertificates certificates, ViewChangeSets sets, OldBatches oldBatches, Reproposals reproposals,
-    DecidedBatches decided, StatusSender status, ProvisionalCheckpoint provisional, FetchAnswers fetchAnswers)
+    DecidedBatches decided, StatusSender status, ProvisionalCheckpoint provisional, CheckpointPins pins)
 {
     public void MakeStable(SeqNum seq)
     {
@@ -42,7 +42,7 @@ internal sealed class StableCheckpoints(ReplicaCore core, PagedState pages, Stat
 
     private void Discard(SeqNum previous, SeqNum stable)
     {
-        pages.DiscardBefore(fetchAnswers.OldestNeeded(stable));
+        pages.DiscardBefore(pins.OldestNeeded(stable));
         sets.DiscardThrough(stable);
         oldBatches.DiscardThrough(stable);
         reproposals.DiscardThrough(stable);

@@ -1,224 +1,174 @@
 using System.Numerics;
 using BfsCore.Messages;
-using BfsCore.Messages.Misbehavior;
 using BfsCore.State;
 
 namespace BfsCore.Replication;
 
-/// <summary>
-/// Fetches a checkpoint's state (§5.3.2) in parallel from all replicas that announced it. Every answer is verified
-/// against a known digest, so its sender need not be trusted.
-/// </summary>
-internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes)
+/// <summary>Runs a state transfer (§5.3.2): chooses among the targets, and lets it fetch, clear and save.</summary>
+internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachine machine, FetchRequests requests,
+    TransferSaves saves)
 {
-    /// <summary>The timeout of a FETCH; doubled at each retry.</summary>
-    private const long FetchTimeoutMicros = 50_000;
+    /// <summary>A target is left when the others are this many checkpoints ahead, before they discard it.</summary>
+    private const int MaxLag = CheckpointPins.MaxCheckpoints * 3 / 4;
 
-    /// <summary>On a slow link the timeout is this many transfer times of a large message, up to a bound.</summary>
-    private const int TimeoutTransfers = 3;
-    private const long MaxTimeoutMicros = 5_000_000;
+    /// <summary>The pages that are cleared between two inputs.</summary>
+    private const int ClearedPerStep = 1024;
 
-    /// <summary>The maximum window on a slow link, so that all of it arrives before it counts as overtaken.</summary>
-    private const int SlowWindowPages = 120;
-
-    /// <summary>An answer that others have overtaken for this many timeouts counts as lost.</summary>
-    private const int OvertakenTimeouts = 4;
-
-    /// <summary>
-    /// After this many timeouts without a valid answer, the checkpoint is presumed discarded, and a later one is
-    /// fetched.
-    /// </summary>
-    private const int StalledTimeouts = 3;
-
-    /// <summary>After this many, possibly no replica has it any more.</summary>
-    private const int GiveUpTimeouts = 60;
-
-    private readonly FetchSources _sources = new(core.N);
-    private readonly long[] _answeredMicros = new long[core.N];
-    private StateTransfer? _transfer;
+    private TransferRounds? _rounds;
     private long _startMicros;
-    private long _lastFetchedMicros;
-    private ulong _holders;
-    private long _timeoutMicros = FetchTimeoutMicros;
+    private bool _isRepair;
 
     /// <summary>When <see cref="Tick"/> is next due.</summary>
-    public long DeadlineMicros { get; private set; } = long.MaxValue;
+    public long DeadlineMicros => _rounds switch
+    {
+        null => long.MaxValue,
+        { Transfer.Local.IsClearing: true } when saves.HasRoom(_rounds, requests.Holders) => core.NowMicros + 1,
+        _ => requests.DeadlineMicros,
+    };
 
     /// <summary>The checkpoint that is being fetched; zero when none is.</summary>
-    public SeqNum Checkpoint => _transfer?.Checkpoint ?? default;
-
-    /// <summary>
-    /// Whether to fetch the given checkpoint instead of the current target: it is later, or the transfer has stalled.
-    /// Then any checkpoint that others have will do, since a power failure may have destroyed the target.
-    /// </summary>
-    public bool IsOvertakenBy(SeqNum checkpoint, in Digest digest) => _transfer is null
-        || checkpoint > _transfer.Checkpoint || (checkpoint == _transfer.Checkpoint && digest != _transfer.Root)
-        || (checkpoint < _transfer.Checkpoint && IsStalled);
+    public SeqNum Checkpoint => _rounds?.Transfer.Checkpoint ?? default;
 
     /// <summary>Pages that were fetched so far.</summary>
-    public long Pages => _transfer?.PagesInstalled ?? 0;
+    public long Pages => _rounds?.Transfer.PagesInstalled ?? 0;
+
+    /// <summary>Grows while the transfer makes progress, also if it only compares or clears.</summary>
+    public long Work => _rounds?.Transfer is { } transfer
+        ? transfer.PagesInstalled + transfer.PagesCleared + transfer.MetaDataReceived : 0;
 
     /// <summary>Pages that are known to differ and have not arrived yet.</summary>
-    public long PagesMissing => _transfer?.PagesMissing ?? 0;
+    public long PagesMissing => _rounds?.Transfer.PagesMissing ?? 0;
 
     /// <summary>Partitions that have not been compared yet; more pages may be missing there.</summary>
-    public long PartitionsUnknown => _transfer?.PartitionsUnknown ?? 0;
+    public long PartitionsUnknown => _rounds?.Transfer.PartitionsUnknown ?? 0;
 
-    /// <summary>No valid answer has arrived for a while: the sources may have discarded the checkpoint.</summary>
-    public bool IsStalled => _transfer is not null && core.NowMicros >= DeadlineMicros
-        && core.NowMicros - _lastFetchedMicros >= StalledTimeouts * _timeoutMicros;
+    /// <summary>An estimate of the pages that this round has yet to fetch.</summary>
+    public long PagesLeft => _rounds?.PagesLeft ?? 0;
 
-    /// <summary>No valid answer has arrived for so long that the previous state may be the only one left.</summary>
-    public bool ShouldGiveUp =>
-        _transfer is not null && core.NowMicros - _lastFetchedMicros >= GiveUpTimeouts * _timeoutMicros;
+    /// <inheritdoc cref="FetchRequests.IsStalled"/>
+    public bool IsStalled => _rounds is not null && requests.IsStalled;
+
+    /// <inheritdoc cref="FetchRequests.IsHopeless"/>
+    public bool ShouldGiveUp => _rounds is not null && requests.IsHopeless;
+
+    /// <summary>Whether the state is damaged or has diverged, and is not only behind.</summary>
+    public bool NeedsRepair => machine.Diverged && !pages.IsPartial;
 
     /// <summary>Cancels the transfer, in order to return to the previous state.</summary>
-    public void Abandon() => (_transfer, DeadlineMicros) = (null, long.MaxValue);
+    public void Abandon() => _rounds = null;
 
-    /// <summary>Starts fetching a checkpoint, replacing any transfer in progress.</summary>
     public void Begin(SeqNum checkpoint, in Digest digest)
     {
-        if (_transfer is null)
-        {
-            _startMicros = core.NowMicros;
-        }
-        Begin(new StateTransfer(pages, checkpoint, digest, abandoned: _transfer));
-    }
-
-    private void Begin(StateTransfer transfer)
-    {
-        _transfer = transfer;
-        machine.BeginReplacement();
-        _holders = 0;
-        _sources.Reset();
-        _lastFetchedMicros = core.NowMicros;
-        Array.Fill(_answeredMicros, core.NowMicros);
+        (_startMicros, _isRepair) = (core.NowMicros, false);
         core.Counters.StateTransfers++;
-        DeadlineMicros = core.NowMicros + FetchTimeoutMicros;
-        SendFetches();
-    }
-
-    /// <summary>Times out late answers, and retries with other sources.</summary>
-    public void Tick()
-    {
-        if (_transfer is null || core.NowMicros < DeadlineMicros)
-        {
-            return;
-        }
-        _timeoutMicros = core.Links is not { AnyIsReceiving: true } links ? FetchTimeoutMicros
-            : Math.Clamp(TimeoutTransfers * links.ExpectedTransferMicros, FetchTimeoutMicros, MaxTimeoutMicros);
-        for (int i = _transfer.Asked.Count - 1; i >= 0; i--)
-        {
-            FetchItem item = _transfer.Asked[i];
-            if (core.NowMicros >= DeadlineOf(item))
-            {
-                _sources.Settled(item.Source, item.Cost);
-                if (item.Contradicted)
-                {
-                    _sources.Lied(item.Source);
-                    core.Observations.Add(item.Source, Offense.BadPage, item.Cost);
-                }
-                else
-                {
-                    _sources.Late(item.Source);
-                }
-                _transfer.GiveUp(item);
-            }
-        }
-        SendFetches();
-        DeadlineMicros = core.NowMicros + (FetchTimeoutMicros / 4);
+        _rounds = new TransferRounds(pages, checkpoint, digest);
+        requests.Begin(_rounds.Transfer);
     }
 
     /// <summary>
-    /// A source answers in order, so a FETCH queues behind earlier ones. Within a bound, it does not time out while
-    /// other answers from that source arrive.
+    /// Others have this checkpoint. A round keeps its target while they supply it, or none would ever end. A stalled
+    /// one takes any other, since a power failure may have destroyed its target.
     /// </summary>
-    private long DeadlineOf(FetchItem item)
+    /// <param name="isUrgent">A view waits for it.</param>
+    public void Offer(SeqNum checkpoint, in Digest digest, bool isUrgent)
     {
-        long timeout = _timeoutMicros << Math.Min(item.Failures, 3);
-        long since = Math.Max(item.AskedMicros, _answeredMicros[item.Source.Value]);
-        return Math.Min(since + timeout, item.AskedMicros + (OvertakenTimeouts * timeout));
+        StateTransfer transfer = _rounds!.Transfer;
+        long ahead = checkpoint - transfer.Checkpoint;
+        bool changes = ahead switch
+        {
+            > 0 => isUrgent || IsStalled || ahead >= (long)MaxLag * core.Config.CheckpointPeriod,
+            0 => digest != transfer.Root,
+            _ => IsStalled,
+        };
+        if (changes || ahead >= 0)
+        {
+            _rounds.Aim(checkpoint, digest);
+        }
+        if (changes)
+        {
+            _rounds.Retarget();
+            requests.Follow();
+        }
     }
 
-    private void SendFetches()
+    public void Tick()
     {
-        // A replica that announced the checkpoint holds it, and retains it for a while after announcing later ones.
-        _holders |= votes.Announcers(_transfer!.Checkpoint, _transfer.Root) & ~(1UL << core.Id.Value);
-        while (_transfer.Next is { } item
-            && _sources.TryChoose(_holders, item.FailedSource, out ReplicaId source, out int window))
+        if (_rounds is not null)
         {
-            _transfer.Ask(source, window, core.NowMicros);
-            _sources.Asked(source, item.Cost);
-            int size = Fetch.Write(core.Outbox.Buffer, _transfer.Checkpoint, item.Level, item.Index, item.AskedMask,
-                core.Id);
-            core.Outbox.Send(item.Source, core.Outbox.Buffer.AsSpan(0, size), Fetch.HeaderBytes);
+            requests.Tick();
         }
     }
 
     public void OnMetaData(in MetaData metaData)
     {
-        if (_transfer is not null)
+        if (_rounds is not null)
         {
-            Account(_transfer.OnMetaData(metaData), 1);
+            requests.Account(_rounds.Transfer.OnMetaData(metaData), 1);
         }
     }
 
     public void OnData(in Data data)
     {
-        if (_transfer is not null)
+        if (_rounds is not null)
         {
-            Account(_transfer.OnData(data), BitOperations.PopCount(data.Mask));
+            requests.Account(_rounds.Transfer.OnData(data), BitOperations.PopCount(data.Mask));
         }
     }
 
-    private void Account(in FetchAnswer answer, int fetched)
-    {
-        if (answer.Item is not { } item)
-        {
-            core.Inbox.Drop(DropReason.Stale);
-            return;
-        }
-        _sources.Settled(item.Source, answer.Settled);
-        if (answer.Wrong)
-        {
-            // The answer is unauthenticated. A valid one may still arrive; if none does, the source counts as faulty.
-            core.Inbox.Drop(DropReason.BadDigest);
-            return;
-        }
-        _lastFetchedMicros = _answeredMicros[item.Source.Value] = core.NowMicros;
-        if (answer.Complete)
-        {
-            if (_timeoutMicros == FetchTimeoutMicros || _sources.WindowOf(item.Source) < SlowWindowPages)
-            {
-                _sources.Answered(item.Source, fetched);
-            }
-            SendFetches();
-        }
-    }
-
-    /// <summary>
-    /// Completes the transfer if all pages have arrived; they are then the checkpoint's. Pages that turn out to be
-    /// damaged are fetched again.
-    /// </summary>
+    /// <summary>Does what is possible now, and completes the transfer if the pages are a checkpoint's.</summary>
     public bool TryFinish(out StateTransferReport report)
     {
         report = default;
-        if (_transfer is not { Done: true } transfer)
+        if (_rounds is not { } rounds || !Advance(rounds))
         {
             return false;
         }
-        if (!pages.TryCompleteTransfer(transfer.Checkpoint, transfer.Root))
-        {
-            machine.MarkDiverged();
-            Begin(transfer.Again());
-            return false;
-        }
-        _transfer = null;
-        DeadlineMicros = long.MaxValue;
+        StateTransfer transfer = rounds.Transfer;
+        _rounds = null;
         report = new StateTransferReport(transfer.Checkpoint, transfer.PagesInstalled, transfer.PagesCleared,
-            Repaired: machine.Diverged, core.NowMicros - _startMicros);
+            _isRepair, core.NowMicros - _startMicros);
         core.Counters.PagesFetched += transfer.PagesInstalled;
         core.Counters.PagesCleared += transfer.PagesCleared;
         return true;
+    }
+
+    /// <returns>Whether the state is the target's.</returns>
+    private bool Advance(TransferRounds rounds)
+    {
+        StateTransfer transfer = rounds.Transfer;
+        while (true)
+        {
+            _isRepair |= NeedsRepair;
+            if (saves.HasRoom(rounds, requests.Holders))
+            {
+                transfer.Local.ClearSome(ClearedPerStep);
+            }
+            if (rounds.IsOver)
+            {
+                if (pages.TryCompleteTransfer(transfer.Checkpoint, transfer.Root))
+                {
+                    return true;
+                }
+                // Pages have turned out to be damaged, and are fetched again.
+                machine.MarkDiverged();
+                transfer.Local.OnTreeUpdated();
+                rounds.BeginRound();
+            }
+            else if (transfer.Done)
+            {
+                rounds.Continue();
+            }
+            else if (saves.TakeClearingDue(rounds, requests.Holders))
+            {
+                rounds.BeginClearing();
+            }
+            else
+            {
+                saves.SaveIfDue(rounds, requests.Holders);
+                requests.Send(saves.HasRoom(rounds, requests.Holders));
+                return false;
+            }
+            requests.Follow();
+        }
     }
 }

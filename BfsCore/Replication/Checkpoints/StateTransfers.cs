@@ -28,20 +28,25 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
             beyond = new SeqNum(Math.Max(core.Marks.Low.Value - 1, 0));
         }
         bool found = rule.TryFindTarget(beyond, out SeqNum seq, out Digest digest);
+        bool startsView = _viewStart.Seq > machine.LastCommitted && _viewStart.Seq > Target;
         if (_viewStart.Seq > seq)
         {
             (found, seq, digest) = (true, _viewStart.Seq, _viewStart.Digest);
         }
-        if (!found || (machine.IsBeingReplaced && !fetch.IsOvertakenBy(seq, digest)))
+        if (!found)
         {
             return;
         }
-        if (!machine.IsBeingReplaced)
+        if (machine.IsBeingReplaced)
+        {
+            fetch.Offer(seq, digest, isUrgent: startsView);
+        }
+        else
         {
             Prepare();
+            core.Events.StateTransferStarted(seq, fetch.NeedsRepair);
+            fetch.Begin(seq, digest);
         }
-        core.Events.StateTransferStarted(seq, repair: machine.Diverged);
-        fetch.Begin(seq, digest);
         InstallIfComplete();
     }
 

@@ -81,6 +81,9 @@ public sealed class ReplicaCounters
     /// </summary>
     public long PagesCleared { get; internal set; }
 
+    /// <summary>Steps of state transfers that were handed to the disk before the end.</summary>
+    internal long PartialSaves { get; set; }
+
     /// <summary>Pages in memory that did not match their digests.</summary>
     public long PagesDamaged { get; internal set; }
 

@@ -16,6 +16,7 @@ internal sealed class HostCallbacks
     public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
     public Func<long> UnsavedRoomBytes { get; set; } = () => long.MaxValue;
     public Func<bool> HasRoomForLargeStep { get; set; } = () => true;
+    public IPartialSaves? PartialSaves { get; set; }
     public int CreditUnitBytes { get; set; } = FlowLimits.UnitBytes;
     public bool ServiceGrows { get; set; } = true;
     public bool Scrubs { get; set; }

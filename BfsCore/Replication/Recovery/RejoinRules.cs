@@ -45,7 +45,7 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRej
     /// <summary>The same if a quorum says that it votes: it may be idle, and helps only every few seconds.</summary>
     private const long GraceWithQuorumMicros = StableQueries.HelpIntervalMicros + GraceMicros;
 
-    private (SeqNum Stable, long Pages) _progress;
+    private (SeqNum Stable, long Work) _progress;
 
     /// <summary>Since when enough replicas have answered, and this one has come no closer to its bound.</summary>
     private long _stalledMicros = long.MaxValue;
@@ -79,7 +79,7 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRej
             return false;
         }
         long now = core.NowMicros;
-        (SeqNum, long) progress = (core.Marks.Stable, fetch.Pages);
+        (SeqNum, long) progress = (core.Marks.Stable, fetch.Work);
         if (progress != _progress || _stalledMicros > now || now - _answeredMicros > GraceWithQuorumMicros)
         {
             (_progress, _stalledMicros, _quorumMicros) = (progress, now, now);

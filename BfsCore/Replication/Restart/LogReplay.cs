@@ -184,7 +184,7 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
                 machine.MarkDiverged();
             }
         }
-        else if (machine.Diverged && seq.Value == 0 && !pages.IsTrusted)
+        else if (machine.Diverged && seq.Value == 0 && !pages.IsTrusted && !pages.IsPartial)
         {
             // The image is unusable, but the log has everything since the initial state, which is all zeros.
             pages.Blank();

@@ -9,7 +9,7 @@ internal enum StateCondition
 {
     Whole = 0,
 
-    /// <summary>The state is damaged, or differs from a quorum's at the same number.</summary>
+    /// <summary>The state is damaged, partial, or differs from a quorum's at the same number.</summary>
     Diverged = 1,
 
     /// <summary>A state transfer is replacing the state.</summary>
@@ -67,7 +67,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     /// </summary>
     public View TentativeView { get; private set; }
 
-    /// <summary>The state is damaged, or differs from a quorum's at the same number.</summary>
+    /// <inheritdoc cref="StateCondition.Diverged"/>
     public bool Diverged => (_condition & StateCondition.Diverged) != 0;
 
     /// <summary>A state transfer is replacing the state.</summary>

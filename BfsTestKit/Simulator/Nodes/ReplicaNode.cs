@@ -78,6 +78,9 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         set => Replica.ServiceGrows = field = value;
     } = true;
 
+    /// <summary>Called after an input that led to a partial save, with whether the state was trusted before.</summary>
+    public Action<bool>? SavesPartial { get; set; }
+
     /// <summary>It was started to recover and has not ended that.</summary>
     public bool IsRecovering => Replica.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);
 
@@ -231,7 +234,12 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         }
         try
         {
+            (long saves, bool wasTrusted) = (Replica.Counters.PartialSaves, State.IsTrusted);
             action();
+            if (Replica.Counters.PartialSaves > saves)
+            {
+                SavesPartial?.Invoke(wasTrusted);
+            }
         }
         catch (IOException e) when (IsDiskFull(e))
         {

@@ -41,7 +41,7 @@ internal sealed class DurableContent(SimFileSystem disk)
         _readAt = (disk.Syncs, disk.Losses);
         Span<byte> meta = stackalloc byte[StateMeta.MaxBytes];
         int read = disk.FindDurable("state.meta")?.ReadDurable(0, meta) ?? 0;
-        _checkpoint = StateMeta.Decode(meta[..read])?.Checkpoint ?? default;
+        _checkpoint = StateMeta.Decode(meta[..read]) is { IsPartial: false } whole ? whole.Checkpoint : default;
         _log = new Generation(0);
         for (int i = 0; i < _parts.Length; i++)
         {

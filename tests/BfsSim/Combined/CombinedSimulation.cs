@@ -17,7 +17,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <summary>How long blank replicas get to serve an empty state, before the operator acts.</summary>
     private const long OperatorMicros = 1_500_000;
     private const long PollMicros = 50_000;
-    private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3, BulkStream = 4;
+    private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3, BulkStream = 4, TransferStream = 5;
 
     private readonly long _seed;
     private readonly SimRandom _random;
@@ -31,6 +31,7 @@ internal sealed class CombinedSimulation : ISimulation
     private readonly int _firstVersion;
     private readonly bool _hasHolders;
     private readonly bool _hasBulk;
+    private readonly bool _hasTransfers;
     private readonly bool _isCrashOnly;
     private bool _keepsBudget = true;
 
@@ -40,11 +41,12 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="snapshots">False leaves out the snapshots and resizes that the seed enables.</param>
     /// <param name="bulk">Whether clients write in bulk; null: in every fourth seed without slow links.</param>
     /// <param name="outages">Always enables power failures, after which a replica may stay off.</param>
+    /// <param name="transfers">Makes the state larger, and aims faults at its transfers.</param>
     public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true,
         bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine, bool? bulk = null,
-        bool outages = false)
+        bool outages = false, bool transfers = false)
     {
-        (_seed, _random) = (seed, new SimRandom((ulong)seed));
+        (_seed, _random, _hasTransfers) = (seed, new SimRandom((ulong)seed), transfers);
         _hasHolders = holders && seed % 3 == 0;
         _hasBulk = bulk ?? (seed % 4 == 1 && !slowLinks);
         _enabled = FeatureSet.Draw(_random.Fork());
@@ -73,7 +75,7 @@ internal sealed class CombinedSimulation : ISimulation
             : ProtocolVersion.Latest;
         _world = new World(slowLinks ? WithLargeValues(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks,
             _enabled.HasExtended ? ChainNemesis.DrawFounders(_firstVersion, chainRandom) : null, _hasHolders,
-            _enabled.HasSnapshots, _hasBulk);
+            _enabled.HasSnapshots, _hasBulk, hasBallast: transfers);
         _verdicts = new VerdictChecker(_world);
         _fleet = new Fleet(_world, _random.Fork());
         _nemesis = new Nemesis(_world, _fleet, _enabled, _random.Fork());
@@ -107,6 +109,10 @@ internal sealed class CombinedSimulation : ISimulation
         if (_hasBulk)
         {
             new BulkNemesis(_world, _nemesis, SimRandom.For(_seed, BulkStream)).Begin();
+        }
+        if (_hasTransfers)
+        {
+            new TransferNemesis(_world, _fleet, _nemesis, SimRandom.For(_seed, TransferStream)).Begin();
         }
         _world.SlowLinks?.Schedule(_random.Fork());
         _world.Run(_world.Options.HealMicros);

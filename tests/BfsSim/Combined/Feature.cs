@@ -66,6 +66,9 @@ internal enum Feature
 
     /// <summary>A correct client completes a write of more than 62 KiB. The seed enables it.</summary>
     BulkWrite,
+
+    /// <summary>A state transfer saves a partial state. It follows from the other features.</summary>
+    PartialTransfer,
 }
 
 /// <summary>A set of features.</summary>

@@ -212,7 +212,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         Happened(Feature.MissingReplica);
     }
 
-    private void CutPower(Machine[] victims, PowerLoss? loss = null)
+    public void CutPower(Machine[] victims, PowerLoss? loss = null)
     {
         if (fleet.FailPower(victims, loss))
         {
@@ -321,7 +321,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         });
     }
 
-    private void FreeDisk(Machine machine)
+    public void FreeDisk(Machine machine)
     {
         machine.Node.SpaceBytes = null;
         if (machine.Node.Disk.IsFull)

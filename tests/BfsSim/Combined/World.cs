@@ -47,17 +47,20 @@ internal sealed class World : IDisposable
     /// <param name="hasHolders">The clients of the file service hold partial delegations.</param>
     /// <param name="hasSnapshots">The drive may get snapshots, and be enlarged.</param>
     /// <param name="hasBulk">Clients write in bulk, the lying one too.</param>
+    /// <param name="hasBallast">See <see cref="BallastService"/>; transfers may also be slow then.</param>
     public World(SimOptions options, SimRandom random, bool slowLinks, Administrators? founders, bool hasHolders,
-        bool hasSnapshots, bool hasBulk)
+        bool hasSnapshots, bool hasBulk, bool hasBallast)
     {
         BulkFiles = hasBulk ? [] : null;
         _snapshots = hasSnapshots ? new SnapshotLedger(Ledger, Tally) : null;
         _holders = hasHolders ? new Holders(options, random.Fork(), Tally) : null;
         (Options, _secret, HasRealKeys) = (options, random.NextUInt64(), founders is not null);
-        Config = options.BuildConfig(ServiceBytes + PagedState.PageBytes);
+        Config = options.BuildConfig(
+            ServiceBytes + PagedState.PageBytes + (hasBallast ? BallastService.SizeBytes : 0));
         Config = Config with
         {
             Administrators = founders ?? Administrators.Single(AdministratorKey.PublicKey),
+            TransferMegabytesPerSecond = hasBallast ? random.Choose(0, 2, 10) : 0,
             FirstVersion = founders?.Keys.Count > 1 ? ProtocolFeatures.ExtendedChanges : 0,
             Replicas = !HasRealKeys ? Config.Replicas
                 : [.. Config.Replicas.Select(r => r with { PublicKey = KeyOf(FoundingReplicaKeys + r.Id.Value) })],
@@ -75,11 +78,13 @@ internal sealed class World : IDisposable
         Promises = new PromiseChecker(Ledger, options.Files);
         Executions = new ExecutionChecker(Config, Machines);
         Disks = new DiskChecker(Config, Machines);
+        Transfers = new TransferChecker(this);
         for (int i = 0; i < Machines.Length; i++)
         {
             int id = i;
             Machines[i] = new Machine(new ReplicaNode(i, Config, Events, random.Fork(), options, Network, NewKeys,
-                () => CreateService(id), Executions));
+                () => hasBallast ? new BallastService(CreateService(id)) : CreateService(id), Executions));
+            Machines[i].Node.SavesPartial = givesUp => Transfers.OnPartialSave(Machines[id], givesUp);
         }
         Network.IsAt = (replica, host) => (host == MovedHost) == (Machines[replica].Node.Host == MovedHost);
         ServiceSuite suite = options.Files ? new FileSuite() : new KeyValueSuite();
@@ -125,6 +130,7 @@ internal sealed class World : IDisposable
     public PromiseChecker Promises { get; }
     public ExecutionChecker Executions { get; }
     public DiskChecker Disks { get; }
+    public TransferChecker Transfers { get; }
     public FeatureSet Occurred { get; } = new();
     public Tally Tally { get; } = new();
     public TraceHash Hash { get; } = new();

@@ -20,8 +20,7 @@ public static partial class MutantList
             Seeds = 40,
         },
         new("answer-budget", "what a replica is sent again is bounded, however often it asks", "§5.2",
-            "BfsCore/Model/AnswerBudget.cs", "if (_left[replica.Value] < Math.Min(amount, most))",
-            "if (most < 0)")
+            "BfsCore/Model/AnswerBudget.cs", "_left[replica.Value] >= Math.Min(amount, most)", "most >= 0")
         {
             Profile = SimProfiles.GreedyName,
             Seeds = 20,

@@ -50,7 +50,7 @@ public static partial class MutantList
         new("wanted-batches", "batches that a new view names are fetched by digest", "§3.2.4",
             Engine("Retransmission/PendingStatusHandler"), "SendWantedBatches(status);", ""),
         new("state-transfer", "a replica that fell behind fetches a state", "§5.3.2",
-            Engine("Checkpoints/StateTransfers"), "if (!found ||", "if (!found || seq.Value > 0 ||"),
+            Engine("Checkpoints/StateTransfers"), "if (!found)", "if (!found || seq.Value > 0)"),
         new("view-after-transfer", "view entry is resumed when the transfer is complete", "pitfall 24",
             Engine("Checkpoints/StableCheckpoints"), "core.View.DecidedThrough > previous + core.Config.LogSize",
             "core.View.DecidedThrough.Value < 0")

@@ -72,6 +72,21 @@ public sealed class CombinedTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
+    public void Seeds_of_transfers_meet_power_failures_view_changes_and_full_disks()
+    {
+        var results = new SimResult[24];
+        Background.For(results.Length, i =>
+        {
+            using ISimulation simulation = SimProfiles.Create(1 + i, SimProfiles.TransfersName);
+            results[i] = simulation.Run();
+        });
+        Assert.All(["a total power failure", "a view change", "a full disk"],
+            what => Assert.Contains(results, result => result.Tally[$"transfer meets {what}"] > 0));
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
     public void The_same_seed_gives_the_same_trace()
     {
         for (long seed = 1; seed <= 4; seed++)

@@ -26,9 +26,41 @@ internal sealed class ImageSave(IStateDisk disk, JournalReserve reserve, PagedSt
     /// <summary>Of the first or the second step.</summary>
     public IOException? Failure { get; private set; }
 
+    /// <summary>
+    /// Before <see cref="Begin"/>, on a full disk: punches the cleared pages ahead of the commit, for their space. Only
+    /// a partial image can afford that: after a crash they do not match their digests, and are cleared or fetched
+    /// again.
+    /// </summary>
+    /// <param name="partial">Describes the image as it is, as partial.</param>
+    public void MakeRoom(MetaFile meta, StateMeta partial)
+    {
+        try
+        {
+            meta.Commit(journal: null, partial);
+            for (long first = state.Saving.Next(0), end; first >= 0; first = state.Saving.Next(end + 1))
+            {
+                end = first;
+                while (end < state.PageCount && state.Saving.Contains(end) && state.IsCleared(end))
+                {
+                    end++;
+                }
+                if (end > first)
+                {
+                    disk.Punch(StatePart.Image, first * PagedState.PageBytes, (end - first) * PagedState.PageBytes);
+                }
+            }
+            // Freed blocks may be available only after a sync.
+            disk.Sync(StatePart.Image);
+        }
+        catch (IOException e)
+        {
+            Failure = e;
+        }
+    }
+
     public void Begin(PlacedPages placed)
     {
-        if (state.Saving.Count > 0)
+        if (state.Saving.Count > 0 && Failure is null)
         {
             Journal = StateJournal.Of(state, Target, end: before.Used, placed.Released);
             _writing = Journal.Write(disk, state).Concat(WriteNewPages(Target.Checkpoint, placed)).GetEnumerator();

@@ -38,7 +38,8 @@ public readonly record struct StateFileOptions(Digest Cluster = default, long Co
 /// <summary>
 /// A replica's state on disk: always the image of a stable checkpoint. The image is mapped copy-on-write, so execution
 /// never changes the file. <see cref="Save"/> moves it to a later stable checkpoint through a redo journal, so a crash
-/// at any moment leaves one checkpoint or the other. Linux only.
+/// at any moment leaves one checkpoint or the other. A large state transfer saves partial states in the same way. Linux
+/// only.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class StateFile : IDisposable
@@ -72,6 +73,9 @@ public sealed class StateFile : IDisposable
 
     // No save has ended since the image was found not to be its checkpoint's.
     private bool _isUnknown;
+
+    // The last save has failed for lack of space.
+    private bool _wasFull;
 
     private StateFile(IStateDisk disk, FoundImage found)
     {
@@ -133,7 +137,10 @@ public sealed class StateFile : IDisposable
     internal IImageTenant? Tenant { get; set; }
 
     /// <summary>Whether vacant pages may be written now.</summary>
-    internal bool MayPlace => IsShared && State.IsTrusted && !_isUnknown;
+    internal bool MayPlace => IsShared && State.IsTrusted && !_isUnknown && !IsPartial;
+
+    /// <inheritdoc cref="StateMeta.IsPartial"/>
+    internal bool IsPartial => _meta.IsPartial;
 
     /// <summary>
     /// Opens or creates the state in a directory, and completes an interrupted save. Pages are verified against their
@@ -222,8 +229,8 @@ public sealed class StateFile : IDisposable
     /// <exception cref="StateFileException">I/O failed; no save is in progress.</exception>
     internal void BeginWriting(SeqNum stable, bool cleanStop = false)
     {
-        // Saving a damaged state would give it a valid digest.
-        BfsAssert.That(State.IsTrusted && !IsSaving);
+        // Saving a damaged state as a checkpoint would give it a valid digest.
+        BfsAssert.That((State.IsTrusted || State.IsPartial) && !IsSaving);
         BfsAssert.That(State.HasCheckpoint(stable) && stable >= SavedCheckpoint);
         StateMeta target = _meta with
         {
@@ -231,6 +238,7 @@ public sealed class StateFile : IDisposable
             Root = State.CheckpointDigest(stable),
             CleanStop = cleanStop,
             Used = State.EndOfUse(stable),
+            IsPartial = State.IsPartial,
         };
         PlacedPages placed;
         try
@@ -245,6 +253,11 @@ public sealed class StateFile : IDisposable
         State.BeginSave(stable);
         placed.Retained.ForEach(State.LeaveUnsaved);
         _save = new ImageSave(_disk, _reserve, State, _meta, target);
+        if (_wasFull && !_isUnknown && (target.IsPartial || _meta.IsPartial))
+        {
+            _meta = _meta with { IsPartial = true, Checkpoint = stable };
+            _save.MakeRoom(_metaFile, _meta);
+        }
         _save.Begin(placed);
     }
 
@@ -283,7 +296,7 @@ public sealed class StateFile : IDisposable
         }
         (_meta, _save) = (_save.Target, null);
         State.EndSave(saved: true);
-        _isUnknown = false;
+        (_isUnknown, _wasFull) = (false, false);
         Tenant?.EndSave(saved: true);
         if (_meta.CleanStop)
         {
@@ -316,7 +329,7 @@ public sealed class StateFile : IDisposable
     /// <returns><see cref="MayPlace"/>.</returns>
     internal bool TryShare()
     {
-        if (!IsShared && State.IsTrusted && !_isUnknown && !IsSaving && _pending is null)
+        if (!IsShared && State.IsTrusted && !_isUnknown && !IsPartial && !IsSaving && _pending is null)
         {
             _metaFile.TryShare(_meta);
         }
@@ -354,7 +367,7 @@ public sealed class StateFile : IDisposable
         }
         _image.ExpectRandomAccess();
         string? problem = found.Problem;
-        if (problem == null && !State.Compare(0, comparedBytes / PagedState.PageBytes))
+        if (problem == null && !_meta.IsPartial && !State.Compare(0, comparedBytes / PagedState.PageBytes))
         {
             problem = $"{State.Damaged.Count} of the first pages of state.image are not what was saved";
         }
@@ -367,6 +380,7 @@ public sealed class StateFile : IDisposable
         (Status, StatusText) = (found.Written, _meta.CleanStop) switch
         {
             (null, _) => (StateFileStatus.New, "a new, blank state"),
+            _ when _meta.IsPartial => (StateFileStatus.UncleanStop, "partly fetched: the transfer continues"),
             (_, true) => (StateFileStatus.CleanStop, $"checkpoint {_meta.Checkpoint}, stopped cleanly"),
             _ => (StateFileStatus.UncleanStop,
                 $"checkpoint {_meta.Checkpoint}, not stopped cleanly: later work is not saved here"),
@@ -374,6 +388,10 @@ public sealed class StateFile : IDisposable
         _meta = _meta with { CleanStop = false, Used = State.EndOfUse(_meta.Checkpoint) };
         State.ExpectZerosFrom(_meta.Used);
         _image.ExpectHoleFrom(_meta.Used);
+        if (_meta.IsPartial)
+        {
+            State.KeepPartial();
+        }
         _metaFile.Commit(found.Replayed, _meta);
         StateJournal.Invalidate(_disk, JournalBytes);
         // Otherwise a stale header would match again when the same checkpoint is saved once more, before its new pages
@@ -400,7 +418,7 @@ public sealed class StateFile : IDisposable
         {
             return;
         }
-        _save = null;
+        (_save, _wasFull) = (null, DurableFile.IsDiskFull(failure));
         State.EndSave(saved: false);
         Tenant?.EndSave(saved: false);
         if (save.JournalIsDurable)

@@ -25,6 +25,9 @@ internal sealed class StateJournal
 
     /// <summary>The format without the used range, which has the checksum at that offset.</summary>
     private const uint OldFormat = 1;
+
+    /// <summary>As <see cref="Format"/>, for a partial target. Earlier releases must not replay it.</summary>
+    private const uint PartialFormat = 3;
     private const int ChunkPages = 256;
     private const int MaxHolePages = 2048;
     private const long PlacedBit = long.MinValue;
@@ -145,7 +148,10 @@ internal sealed class StateJournal
             ? pages : BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(UsedOffset));
         var target = new StateMeta(
             pages, new SeqNum(BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(24))),
-                Digest.Read(header.AsSpan(32)), false, used);
+                Digest.Read(header.AsSpan(32)), false, used)
+        {
+            IsPartial = FormatOf(header) == PartialFormat,
+        };
         var journal = new StateJournal(target, table, moved: []);
         bool complete = SHA256.HashData(table).AsSpan().SequenceEqual(header.AsSpan(72, 32))
             && journal.TryFindContent(read, readImage, length);
@@ -294,7 +300,7 @@ internal sealed class StateJournal
     {
         var header = new byte[HeaderBytes];
         BinaryPrimitives.WriteUInt64LittleEndian(header, Magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(8), Format);
+        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(8), Target.IsPartial ? PartialFormat : Format);
         BinaryPrimitives.WriteInt64LittleEndian(header.AsSpan(16), Target.Pages);
         BinaryPrimitives.WriteInt64LittleEndian(header.AsSpan(24), Target.Checkpoint.Value);
         Target.Root.Write(header.AsSpan(32));
@@ -312,7 +318,7 @@ internal sealed class StateJournal
         int digested = FormatOf(header) == OldFormat ? UsedOffset : ChecksumOffset;
         return SHA256.HashData(header[..digested]).AsSpan().SequenceEqual(header.Slice(digested, Digest.SizeBytes))
             && BinaryPrimitives.ReadUInt64LittleEndian(header) == Magic
-            && FormatOf(header) is OldFormat or Format;
+            && FormatOf(header) is OldFormat or Format or PartialFormat;
     }
 
     /// <summary>Whether each page is intact in the journal, or else in the image.</summary>

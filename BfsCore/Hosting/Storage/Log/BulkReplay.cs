@@ -54,7 +54,7 @@ internal sealed class BulkReplay
     {
         _files = new BulkFiles(_log.ReadAt, spool.Read, (offset, bytes) => ReadImage(state, offset, bytes));
         (_checkpoint, store.LastSerial) = (state.SavedCheckpoint, _index.LastSerial);
-        bool isOwnImage = state.IsShared && state.State.IsTrusted && _checkpoint >= _base;
+        bool isOwnImage = state.IsShared && (state.State.IsTrusted || state.State.IsPartial) && _checkpoint >= _base;
         // A sync has failed, so the page cache may have what the disk lacks.
         bool isReliable = !_log.WasTailMarkedAsLost;
         bool explainsLoss = isOwnImage && _log.MayHaveLostItsEnd;

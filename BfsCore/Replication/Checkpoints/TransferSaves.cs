@@ -1,0 +1,95 @@
+using System.Numerics;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Saves a large transfer in steps, as partial states, so that its memory is bounded and a restart continues it. The
+/// first step gives up the previous state, so it waits until the others are known to hold a later one.
+/// </summary>
+internal sealed class TransferSaves(ReplicaCore core, PagedState pages, StateMachine machine, ICheckpointRule rule)
+{
+    /// <summary>4 MB.</summary>
+    private const long MinStepPages = 1024;
+
+    /// <summary>
+    /// A step is 1/n of what this process has fetched: larger ones are faster, but a crash loses two.
+    /// </summary>
+    private const int StepPart = 24;
+
+    /// <summary>The host's failed saves that a clearing walk has answered.</summary>
+    private int _failuresSeen;
+
+    private IPartialSaves? Host => core.Host.PartialSaves;
+
+    /// <summary>Whether the transfer may change more pages.</summary>
+    public bool HasRoom(TransferRounds rounds, ulong holders)
+    {
+        if (Host is not { } host || host.ContinuesInMemory)
+        {
+            return true;
+        }
+        bool awaitsRetry = pages.IsPartial && host.Failures > 0 && !rounds.IsClearing;
+        return !awaitsRetry && !IsStepFull(rounds.Transfer, holders);
+    }
+
+    /// <summary>
+    /// Whether to free the pages that the checkpoint lacks before fetching more, so that the disk need not hold both
+    /// states: once in a large round, and again if the disk has filled up all the same.
+    /// </summary>
+    public bool TakeClearingDue(TransferRounds rounds, ulong holders)
+    {
+        if (Host is not { } host || rounds.IsClearing)
+        {
+            return false;
+        }
+        bool hasFailed = pages.IsPartial && host.Failures > _failuresSeen;
+        _failuresSeen = host.Failures;
+        if (rounds.ClearedFor.Value == 0)
+        {
+            return hasFailed || IsStepFull(rounds.Transfer, holders);
+        }
+        return hasFailed && (rounds.HasLaterTarget || rounds.Transfer.Checkpoint != rounds.ClearedFor);
+    }
+
+    public void SaveIfDue(TransferRounds rounds, ulong holders)
+    {
+        if (Host is not { CanSave: true } host)
+        {
+            return;
+        }
+        bool retries = pages.IsPartial && host.Failures > 0 && !rounds.IsClearing;
+        if (retries || IsStepFull(rounds.Transfer, holders))
+        {
+            machine.MarkDiverged();
+            pages.KeepPartial();
+            rounds.Transfer.Local.OnTreeUpdated();
+            core.Counters.PartialSaves++;
+            host.Save();
+        }
+    }
+
+    private bool IsStepFull(StateTransfer transfer, ulong holders)
+    {
+        long step = Math.Min(Math.Max(MinStepPages, transfer.PagesInstalled / StepPart), Host!.MaxStepPages);
+        return transfer.Local.UnsavedPages >= step && MayGiveUpState(transfer.Checkpoint, holders);
+    }
+
+    /// <param name="holders">The other replicas that have announced the target, one bit each.</param>
+    private bool MayGiveUpState(SeqNum target, ulong holders)
+    {
+        bool isNoCheckpoint = pages.IsPartial || (!pages.IsTrusted && core.Marks.Stable.Value == 0);
+        // No view can begin with a state below the low water mark.
+        if (isNoCheckpoint || core.Marks.Stable < core.Marks.Low)
+        {
+            return true;
+        }
+        int count = BitOperations.PopCount(holders);
+        if (core.Mode.BelievesAnyOne)
+        {
+            // The operator says that no quorum is left, whatever one has held before.
+            return count >= core.Quorums.Quorum || (core.Mode.IsBlank && core.Marks.Stable.Value == 0);
+        }
+        return rule.ShowsThatQuorumIsAhead(target, count);
+    }
+}
