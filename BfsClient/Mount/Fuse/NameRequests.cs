@@ -44,6 +44,10 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         {
             found = await paths.LookUpInSuccessorAsync(caller, parent, name, found.Error);
         }
+        if (!found.Failed)
+        {
+            paths.Retries.NoteChecked(caller.Pid, found.Value.Handle.Packed);
+        }
         ReplyNamed(request, name, stamp, found);
     }
 
@@ -149,12 +153,18 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
     /// <summary>The kernel does not look the source up again after ENOENT, which a replaced file gives.</summary>
     private async ValueTask LinkAsync(FuseRequest request, FileHandle file, byte[] name)
     {
-        bool isFirst = !paths.Retries.HasFailed(request.Caller.Pid);
+        uint thread = request.Caller.Pid;
+        bool isFirst = !paths.Retries.MayRetryLink(thread, file.Packed);
         long stamp = files.Cache.LeaseStampOf(request.Node);
         Errno path = isFirst ? await dentries.CheckAsync(request.Caller, file) : Errno.Ok;
         Outcome<FileAttributes> linked =
             path != Errno.Ok ? path : await files.LinkAsync(request.Caller, file, request.Node, name);
         ReplyNamed(request, name, stamp, isFirst && linked.Error == Errno.ENOENT ? Errno.ESTALE : linked);
+        if (linked.Failed)
+        {
+            // The retry does not look up a source that was given by a descriptor.
+            paths.Retries.NoteChecked(thread, file.Packed);
+        }
     }
 
     public async ValueTask ReadlinkAsync(FuseRequest request)

@@ -39,8 +39,21 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         (call.Node, call.Opens, call.Age) = (node, opens, 0);
     }
 
-    /// <summary>Whether the thread got ESTALE a moment ago, in this call or an earlier one.</summary>
-    public bool HasFailed(uint thread) => _calls.ContainsKey(thread);
+    /// <summary>The thread has the node from a lookup, or has just failed to link it.</summary>
+    public void NoteChecked(uint thread, ulong node)
+    {
+        if (_calls.Count > 0 && _calls.TryGetValue(thread, out Call? call) && call.Checked.Count < MaxFound)
+        {
+            call.Checked.Add(node);
+        }
+    }
+
+    /// <summary>
+    /// Whether a link may be a retry. Its two paths are two chains of lookups, so the source decides: one that the
+    /// thread has not looked up since its ESTALE comes from the kernel's cache, which a retry does not use.
+    /// </summary>
+    public bool MayRetryLink(uint thread, ulong source) =>
+        _calls.TryGetValue(thread, out Call? call) && (call.Checked.Contains(source) || call.Checked.Count == MaxFound);
 
     /// <returns>Whether the lookup belongs to a retry.</returns>
     public bool LooksUp(uint thread, ulong parent, ReadOnlySpan<byte> name)
@@ -158,6 +171,9 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
 
         /// <summary>The directories of its lookups.</summary>
         public HashSet<ulong> Searched { get; } = [];
+
+        /// <summary>The nodes of <see cref="NoteChecked"/>, also from after the chain has ended.</summary>
+        public HashSet<ulong> Checked { get; } = [];
 
         /// <summary>The call is an open, whose end shows. Others may end at any directory without a request.</summary>
         public bool Opens { get; set; }
