@@ -173,17 +173,17 @@ internal sealed class CacheUpdater(ClientCache cache)
         switch (mutation)
         {
             case CreateMutation create:
-                first?.Set(create.Name, result.Created.Handle);
+                _inodes.SetDentry(first, create.Name, result.Created.Handle);
                 StoreCreated(create, pending, isLeased);
                 break;
             case RemoveMutation remove:
-                first?.Set(remove.Name, default);
+                _inodes.SetDentry(first, remove.Name, default);
                 break;
             case RenameMutation rename:
                 return ApplyRename(rename, pending, first, second, time);
             case LinkMutation link:
                 _orphans.Remove(link.File);
-                second?.Set(link.Name, link.File);
+                _inodes.SetDentry(second, link.Name, link.File);
                 break;
             case OpaqueMutation { Op: FileOp.CreateUnnamed }:
                 _orphans.Add(result.Created.Handle);
@@ -208,8 +208,9 @@ internal sealed class CacheUpdater(ClientCache cache)
         CacheStamp stamp = pending.Stamp.ForReply(isLeased);
         // Added even without a lease, as it is about to be used.
         CachedInode inode = _inodes.GetOrAdd(created.Handle);
-        inode.NoteFoundIn(mutation.File);
-        inode.NoteName(mutation.File, (mutation as CreateMutation)?.Name);
+        byte[]? name = (mutation as CreateMutation)?.Name;
+        inode.NoteFoundIn(mutation.File, name);
+        inode.NoteName(mutation.File, name);
         if (inode.MutationsInFlight > 0 || _inodes.LastMutationOf(created.Handle) > stamp.Mutation
             || !inode.Store(created, stamp))
         {
@@ -257,8 +258,8 @@ internal sealed class CacheUpdater(ClientCache cache)
             return default;
         }
         FileHandle exchanged = (rename.Flags & RenameFlags.Exchange) != 0 ? replaced : default;
-        from.Set(rename.Name, exchanged);
-        to.Set(rename.NewName, moved);
+        _inodes.SetDentry(from, rename.Name, exchanged);
+        _inodes.SetDentry(to, rename.NewName, moved);
         UpdateLinks(moved, links: 0, time);
         if (exchanged != default)
         {

@@ -35,8 +35,9 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
 
     public FileHandle Handle { get; } = handle;
 
-    /// <summary>The directory that listed it last, and its key there; null if unknown.</summary>
+    /// <summary>The directory that listed it last; null if unknown.</summary>
     public CachedInode? Directory { get; private set; }
+    /// <summary>The key of its name in <see cref="FoundIn"/>.</summary>
     public ulong Key { get; private set; }
 
     /// <summary>The directory in which it was last found or created; zero if unknown. Only a hint.</summary>
@@ -63,6 +64,9 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
 
     /// <summary>The mutation counter when its last local mutation began or ended.</summary>
     public long LastMutation { get; private set; } = lastMutation;
+
+    /// <summary>On the logical clock of the <see cref="InodeTable"/>.</summary>
+    public long LastUse { get; private set; }
 
     public bool IsEvictable => MutationsInFlight == 0 && !IsInUse;
 
@@ -242,7 +246,15 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>Records a local mutation that the replicas do not have yet.</summary>
     public void Touch(long mutation) => (LastMutation, WasMutatedLocally) = (mutation, true);
 
-    public void NoteFoundIn(FileHandle directory) => FoundIn = directory;
+    public void NoteUsed(long use) => LastUse = use;
+
+    /// <summary>Its children may still refer to it, and must not keep more alive.</summary>
+    public void NoteEvicted() => (_dentries, Directory) = (null, null);
+
+    public void DropDentries() => _dentries = null;
+
+    public void NoteFoundIn(FileHandle directory, ReadOnlySpan<byte> name) =>
+        (FoundIn, Key) = (directory, NameHash.KeyOf(name));
 
     public void NoteName(FileHandle directory, byte[]? name) => LastName = name is null ? null : (directory, name);
 

@@ -61,7 +61,7 @@ internal sealed class ClientCache
     public bool TryGetAttributes(in Credentials cred, FileHandle handle, out FileAttributes attributes)
     {
         attributes = default;
-        bool isHit = Access.IsAccepted(cred.Uid) && Inodes.Find(handle) is { } inode
+        bool isHit = Access.IsAccepted(cred.Uid) && Inodes.FindOrRestore(handle) is { } inode
             && (inode.IsInUse || inode.WasMutatedLocally
                 ? inode.TryGetValid(out attributes) : inode.TryGetLeased(out attributes));
         if (isHit)
@@ -129,7 +129,8 @@ internal sealed class ClientCache
     public bool TryOpen(in Credentials cred, FileHandle handle, bool withContent, out FileAttributes attributes)
     {
         attributes = default;
-        if (!Access.IsAccepted(cred.Uid) || Inodes.Find(handle) is not { } inode || !inode.TryGetLeased(out attributes)
+        if (!Access.IsAccepted(cred.Uid) || Inodes.FindOrRestore(handle) is not { } inode
+            || !inode.TryGetLeased(out attributes)
             || (withContent && IsRegular(attributes) && attributes.SizeBytes is > 0 and <= DataCache.MaxFileBytes
                 && !HasData(cred, inode)))
         {

@@ -8,9 +8,6 @@ namespace BfsClient.Mount.Cache;
 /// </summary>
 internal sealed class DentryCache(FileHandle directory)
 {
-    /// <summary>Beyond this all are evicted: larger directories are never cached completely.</summary>
-    public const int MaxEntries = 1 << 19;
-
     /// <summary>A lookup miss does not list a larger directory at once.</summary>
     public const int MaxListedAtOnce = 4096;
 
@@ -23,17 +20,18 @@ internal sealed class DentryCache(FileHandle directory)
     /// <summary>A directory of this size is listed at its first miss, which takes no longer than a lookup.</summary>
     public const int SmallDirectory = 64;
 
-    private const int MaxPerChunk = 512;
-
     /// <summary>No chunk is empty.</summary>
-    private readonly List<List<Entry>> _chunks = [];
+    private readonly List<DentryChunk> _chunks = [];
     private ulong _lastOpened;
     private int _openedInOrder;
 
     /// <summary>The key is the name's cookie in a listing, minus one. A zero handle is a negative dentry.</summary>
-    public readonly record struct Entry(ulong Key, byte[] Name, FileHandle Handle);
+    public readonly record struct Entry(ulong Key, ReadOnlyMemory<byte> Name, FileHandle Handle);
 
     public int Count { get; private set; }
+
+    /// <summary>The memory that the dentries take.</summary>
+    public long Bytes { get; private set; }
 
     /// <summary>All names with keys below this one are cached.</summary>
     public ulong CompleteBelow { get; set; }
@@ -55,6 +53,9 @@ internal sealed class DentryCache(FileHandle directory)
     /// <summary>How many subdirectories were prefetched, and the key at which the search for more continues.</summary>
     public int Prefetched { get; set; }
     public ulong PrefetchCursor { get; set; }
+
+    /// <summary>The key at which the search for inodes to request in a partial delegation continues.</summary>
+    public ulong DelegationCursor { get; set; }
 
     /// <summary>The dentries were prefetched, and no program has listed them since.</summary>
     public bool WasPrefetched { get; set; }
@@ -85,12 +86,13 @@ internal sealed class DentryCache(FileHandle directory)
     {
         ulong key = NameHash.KeyOf(name);
         bool found = Find(key, name, out int chunk, out int at);
-        handle = found ? _chunks[chunk][at].Handle : default;
+        handle = found ? _chunks[chunk].HandleAt(at) : default;
         return found || (key < CompleteBelow && !MayAppear(directory, name));
     }
 
+    /// <summary>For <see cref="InodeTable.SetDentry"/>, which bounds the memory.</summary>
     /// <param name="handle">Zero if the name does not exist.</param>
-    public void Set(byte[] name, FileHandle handle)
+    public void Set(ReadOnlySpan<byte> name, FileHandle handle)
     {
         ulong key = NameHash.KeyOf(name);
         bool found = Find(key, name, out int chunk, out int at);
@@ -105,16 +107,11 @@ internal sealed class DentryCache(FileHandle directory)
         }
         else if (found)
         {
-            _chunks[chunk][at] = _chunks[chunk][at] with { Handle = handle };
-        }
-        else if (Count < MaxEntries)
-        {
-            Insert(chunk, at, new Entry(key, name, handle));
+            _chunks[chunk].SetHandle(at, handle);
         }
         else
         {
-            _chunks.Clear();
-            (Count, CompleteBelow) = (0, 0);
+            Insert(chunk, at, key, name, handle);
         }
     }
 
@@ -131,29 +128,39 @@ internal sealed class DentryCache(FileHandle directory)
         }
     }
 
-    private void Insert(int chunk, int at, Entry entry)
+    private void Insert(int chunk, int at, ulong key, ReadOnlySpan<byte> name, FileHandle handle)
     {
-        Count++;
         if (chunk == _chunks.Count)
         {
             // After all others.
-            if (chunk == 0 || _chunks[^1].Count == MaxPerChunk)
+            if (chunk == 0 || _chunks[^1].Count == DentryChunk.MaxCount)
             {
-                _chunks.Add([entry]);
+                AddChunk(chunk, new DentryChunk());
             }
-            else
-            {
-                _chunks[^1].Add(entry);
-            }
-            return;
+            (chunk, at) = (_chunks.Count - 1, _chunks[^1].Count);
         }
-        List<Entry> entries = _chunks[chunk];
-        entries.Insert(at, entry);
-        if (entries.Count > MaxPerChunk)
+        else if (_chunks[chunk].Count == DentryChunk.MaxCount)
         {
-            _chunks.Insert(chunk + 1, entries[(MaxPerChunk / 2)..]);
-            entries.RemoveRange(MaxPerChunk / 2, entries.Count - (MaxPerChunk / 2));
+            Split(chunk);
+            _ = Find(key, name, out chunk, out at);
         }
+        Count++;
+        Bytes -= _chunks[chunk].Bytes;
+        _chunks[chunk].Insert(at, key, name, handle);
+        Bytes += _chunks[chunk].Bytes;
+    }
+
+    private void Split(int chunk)
+    {
+        Bytes -= _chunks[chunk].Bytes;
+        AddChunk(chunk + 1, _chunks[chunk].Split());
+        Bytes += _chunks[chunk].Bytes;
+    }
+
+    private void AddChunk(int index, DentryChunk chunk)
+    {
+        _chunks.Insert(index, chunk);
+        Bytes += chunk.Bytes;
     }
 
     private void Remove(int chunk, int at)
@@ -162,34 +169,31 @@ internal sealed class DentryCache(FileHandle directory)
         _chunks[chunk].RemoveAt(at);
         if (_chunks[chunk].Count == 0)
         {
+            Bytes -= _chunks[chunk].Bytes;
             _chunks.RemoveAt(chunk);
         }
     }
 
-    /// <summary>
-    /// Finds a name's position, or where it would be inserted. Names with the same key are ordered by their bytes.
-    /// </summary>
+    /// <summary>Finds a name's position, or where it would be inserted.</summary>
     private bool Find(ulong key, ReadOnlySpan<byte> name, out int chunk, out int at)
     {
         (chunk, at) = (0, 0);
         for (int end = _chunks.Count; chunk < end;)
         {
             int middle = (chunk + end) / 2;
-            (chunk, end) = Compare(_chunks[middle][^1], key, name) < 0 ? (middle + 1, end) : (chunk, middle);
+            bool isBefore = _chunks[middle].Compare(_chunks[middle].Count - 1, key, name) < 0;
+            (chunk, end) = isBefore ? (middle + 1, end) : (chunk, middle);
         }
         if (chunk == _chunks.Count)
         {
             return false;
         }
-        List<Entry> entries = _chunks[chunk];
+        DentryChunk entries = _chunks[chunk];
         for (int end = entries.Count; at < end;)
         {
             int middle = (at + end) / 2;
-            (at, end) = Compare(entries[middle], key, name) < 0 ? (middle + 1, end) : (at, middle);
+            (at, end) = entries.Compare(middle, key, name) < 0 ? (middle + 1, end) : (at, middle);
         }
-        return Compare(entries[at], key, name) == 0;
+        return entries.Compare(at, key, name) == 0;
     }
-
-    private static int Compare(in Entry entry, ulong key, ReadOnlySpan<byte> name) =>
-        entry.Key != key ? entry.Key.CompareTo(key) : entry.Name.AsSpan().SequenceCompareTo(name);
 }

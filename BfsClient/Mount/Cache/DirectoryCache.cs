@@ -24,7 +24,7 @@ internal sealed class DirectoryCache(ClientCache cache)
         }
         if (handle != default)
         {
-            if (!_inodes.TryGetLeased(handle, out FileAttributes attributes))
+            if (!TryGetLeased(parent, name, handle, out FileAttributes attributes))
             {
                 return false;
             }
@@ -45,11 +45,11 @@ internal sealed class DirectoryCache(ClientCache cache)
         }
         if (!IsDots(name) && DirectoryToFill(directory, stamp) is { } parent)
         {
-            parent.DentriesToFill(stamp).Set(name, handle);
+            _inodes.SetDentry(parent.DentriesToFill(stamp), name, handle);
             parent.Grant(cred, AccessMask.Execute);
             if (handle != default)
             {
-                _inodes.GetOrAdd(handle).NoteFoundIn(directory);
+                _inodes.GetOrAdd(handle).NoteFoundIn(directory, name);
             }
         }
     }
@@ -63,7 +63,7 @@ internal sealed class DirectoryCache(ClientCache cache)
         if (!_access.IsAccepted(cred.Uid)
             || _inodes.Find(directory) is not { Dentries: { IsComplete: true } dentries } inode
             || !inode.TryGetLeased(out FileAttributes own)
-            || !_inodes.TryGetLeased(dentries.Parent, out FileAttributes parent)
+            || _inodes.FindOrRestore(dentries.Parent) is not { } above || !above.TryGetLeased(out FileAttributes parent)
             || !(inode.IsGranted(cred, AccessMask.Read)
                 || (_access.ModeApplies(cred.Uid) && cred.IsGranted(own, AccessMask.Read))))
         {
@@ -72,7 +72,7 @@ internal sealed class DirectoryCache(ClientCache cache)
         page.Begin(cookie, cache.Stamp());
         bool fits = (cookie >= 1 || page.TryAdd(new DirectoryPage.Entry(1, own, s_self), maxBytes))
             && (cookie >= 2 || page.TryAdd(new DirectoryPage.Entry(2, parent, s_parent), maxBytes));
-        if (!TryAddEntries(dentries, cookie, maxBytes, page, fits))
+        if (!TryAddEntries(inode, dentries, cookie, maxBytes, page, fits))
         {
             return false;
         }
@@ -102,10 +102,6 @@ internal sealed class DirectoryCache(ClientCache cache)
         bool isContiguous = page.Cookie <= 2 || page.Cookie <= dentries.CompleteBelow;
         foreach (DirectoryPage.Entry entry in page.Entries)
         {
-            if (dentries.Count >= DentryCache.MaxEntries)
-            {
-                return;
-            }
             cache.StoreAttributes(entry.Attributes, page.Stamp);
             if (entry.Name.AsSpan().SequenceEqual(s_parent))
             {
@@ -113,7 +109,7 @@ internal sealed class DirectoryCache(ClientCache cache)
             }
             else if (!entry.Name.AsSpan().SequenceEqual(s_self))
             {
-                dentries.Set(entry.Name, entry.Attributes.Handle);
+                _inodes.SetDentry(dentries, entry.Name, entry.Attributes.Handle);
                 _inodes.NoteListed();
                 _inodes.GetOrAdd(entry.Attributes.Handle).NoteListedIn(parent, NameHash.KeyOf(entry.Name));
             }
@@ -128,7 +124,7 @@ internal sealed class DirectoryCache(ClientCache cache)
     /// <summary>
     /// Decides whether a lookup miss is served by a listing. After a mount or a lost lease, misses come in series, and
     /// listing a directory costs no more requests than a few of them. A large directory is listed incrementally if all
-    /// its dentries fit; so are the attributes of its evicted inodes.
+    /// its dentries fit; so are the attributes of its evicted inodes, if all those fit.
     /// </summary>
     /// <returns>The cookie to list from; null to look up the single name.</returns>
     public ulong? NoteMiss(in Credentials cred, FileHandle directory, ReadOnlySpan<byte> name)
@@ -151,7 +147,9 @@ internal sealed class DirectoryCache(ClientCache cache)
             return null;
         }
         bool isLarge = hasSize && attributes.Names > DentryCache.MaxListedAtOnce;
-        if (isLarge && (dentries.Misses % DentryCache.MissesPerPage != 0 || attributes.Names > _inodes.MaxDentries))
+        bool fits = isEvicted
+            ? attributes.Names <= _inodes.MaxFiles : _inodes.HasRoomForDentries(attributes.Names, name.Length);
+        if (isLarge && (dentries.Misses % DentryCache.MissesPerPage != 0 || !fits))
         {
             return null;
         }
@@ -160,9 +158,26 @@ internal sealed class DirectoryCache(ClientCache cache)
 
     private static bool IsDots(ReadOnlySpan<byte> name) => name.SequenceEqual(s_self) || name.SequenceEqual(s_parent);
 
+    /// <summary>The attributes of the file that a dentry leads to.</summary>
+    private bool TryGetLeased(CachedInode directory, ReadOnlySpan<byte> name, FileHandle file,
+        out FileAttributes attributes)
+    {
+        attributes = default;
+        if (_inodes.FindOrRestore(file) is not { } inode)
+        {
+            return false;
+        }
+        if (inode.FoundIn == default)
+        {
+            inode.NoteListedIn(directory, NameHash.KeyOf(name));
+        }
+        return inode.TryGetLeased(out attributes);
+    }
+
     /// <param name="fits">The page is not full yet.</param>
     /// <returns>False if the replicas must list this part.</returns>
-    private bool TryAddEntries(DentryCache dentries, ulong cookie, int maxBytes, DirectoryPage page, bool fits)
+    private bool TryAddEntries(CachedInode directory, DentryCache dentries, ulong cookie, int maxBytes,
+        DirectoryPage page, bool fits)
     {
         ulong last = ulong.MaxValue;
         foreach (DentryCache.Entry entry in dentries.From(cookie))
@@ -181,11 +196,11 @@ internal sealed class DirectoryCache(ClientCache cache)
             {
                 continue;
             }
-            if (!_inodes.TryGetLeased(entry.Handle, out FileAttributes attributes))
+            if (!TryGetLeased(directory, entry.Name.Span, entry.Handle, out FileAttributes attributes))
             {
                 return false;
             }
-            fits = page.TryAdd(new DirectoryPage.Entry(entry.Key + 1, attributes, entry.Name), maxBytes);
+            fits = page.TryAdd(new DirectoryPage.Entry(entry.Key + 1, attributes, entry.Name.ToArray()), maxBytes);
         }
         if (fits)
         {

@@ -1,14 +1,41 @@
+using System.Buffers;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Cache;
 
-/// <summary>The cached inodes, their eviction, and the counter that orders this mount's mutations.</summary>
-/// <param name="maxInodes">Eviction starts at this many inodes, of some 400 bytes each with a dentry.</param>
+/// <summary>
+/// The cached inodes, the bounds on them and their dentries, and the counter that orders this mount's mutations. An
+/// evicted inode leaves its leased attributes in <see cref="ColdAttributes"/>. Whatever changes an inode adds it here
+/// first, which takes them back, so they are never stale there.
+/// </summary>
+/// <param name="maxInodes">Eviction starts at this many inodes, of some 550 bytes each.</param>
 internal sealed class InodeTable(Validity validity, DataCache data, int maxInodes)
 {
+    private const int ColdPerInode = 8;
+
+    /// <summary>For each file whose attributes fit: enough for names of some 50 bytes.</summary>
+    private const int DentryBytesPerFile = 128;
+
+    /// <summary>What the attributes and the dentry of a cold file may take.</summary>
+    private const int BytesPerFile = 144 + DentryBytesPerFile;
+
+    private const int MemoryDivisor = 12;
+
+    private static readonly long s_filesForMemory =
+        GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryDivisor / BytesPerFile;
+
     private readonly Dictionary<ulong, CachedInode> _inodes = new(HandleComparer.Instance);
-    private int _maxInodes = maxInodes;
+    private readonly ColdAttributes _cold = new(MaxFilesFor(maxInodes));
+
+    // Replaces the limit if it is higher, while most inodes are in use.
+    private int _raisedLimit;
+
+    // A logical clock for eviction.
+    private long _uses;
+
+    // An upper bound: dentries are dropped in many places, and counted again only when this exceeds the limit.
+    private long _dentryBytes;
 
     // An inode that is not in the table may have been mutated up to this point.
     private long _evictedAt;
@@ -19,31 +46,58 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
     /// <summary>How many dentries have been stored from listings.</summary>
     public long Listed { get; private set; }
 
-    /// <summary>A dentry takes less memory than an inode.</summary>
-    public int MaxDentries => 4 * _maxInodes;
+    public int MaxInodes => maxInodes;
 
-    private bool IsNearlyFull => _inodes.Count >= _maxInodes - (_maxInodes / 8);
+    /// <summary>The attributes of so many files fit, if they are leased.</summary>
+    public int MaxFiles { get; } = MaxFilesFor(maxInodes);
+
+    public long MaxDentryBytes => (long)MaxFiles * DentryBytesPerFile;
+
+    /// <summary>The inodes in the table, and those with cold attributes.</summary>
+    public int FileCount => _inodes.Count + _cold.Count;
+
+    private long KeptDentryBytes => MaxDentryBytes - (MaxDentryBytes / 8);
 
     public long NextMutation() => ++LastMutation;
 
     public void NoteListed() => Listed++;
 
-    public CachedInode? Find(FileHandle handle) => _inodes.TryGetValue(handle.Packed, out CachedInode? inode)
-        ? inode : null;
-
-    public CachedInode GetOrAdd(FileHandle handle)
+    public CachedInode? Find(FileHandle handle)
     {
-        if (!_inodes.TryGetValue(handle.Packed, out CachedInode? inode))
+        if (_inodes.TryGetValue(handle.Packed, out CachedInode? inode))
         {
-            if (_inodes.Count >= _maxInodes)
-            {
-                Evict();
-            }
-            inode = new CachedInode(handle, _evictedAt, validity);
-            _inodes.Add(handle.Packed, inode);
+            inode.NoteUsed(++_uses);
         }
         return inode;
     }
+
+    /// <summary>Also finds an inode by its cold attributes, for which it may evict others.</summary>
+    public CachedInode? FindOrRestore(FileHandle handle) =>
+        Find(handle) ?? (_cold.Contains(handle) ? Add(handle) : null);
+
+    public CachedInode GetOrAdd(FileHandle handle) => Find(handle) ?? Add(handle);
+
+    /// <summary>Sets a dentry. That may evict those of any directory, these included.</summary>
+    /// <param name="dentries">Null if the directory has none cached.</param>
+    /// <param name="handle">Zero if the name does not exist.</param>
+    public void SetDentry(DentryCache? dentries, ReadOnlySpan<byte> name, FileHandle handle)
+    {
+        if (dentries is null)
+        {
+            return;
+        }
+        long before = dentries.Bytes;
+        dentries.Set(name, handle);
+        _dentryBytes += Math.Max(0, dentries.Bytes - before);
+        if (_dentryBytes > MaxDentryBytes)
+        {
+            EvictDentries();
+        }
+    }
+
+    /// <summary>Whether a directory's dentries would stay cached if all its names had this length.</summary>
+    public bool HasRoomForDentries(long names, int nameBytes) =>
+        names * (DentryChunk.SlotBytes + nameBytes) * 3 / 2 <= KeptDentryBytes;
 
     /// <summary>Replies to requests from before this mutation may be stale for the file.</summary>
     public long LastMutationOf(FileHandle handle) =>
@@ -67,43 +121,106 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
     /// Invalidates all attributes and dentries. Data stays, and is valid again once the replicas confirm its change
     /// time.
     /// </summary>
-    public void InvalidateAll() => validity.InvalidatedAt = NextMutation();
+    public void InvalidateAll()
+    {
+        validity.InvalidatedAt = NextMutation();
+        _cold.Clear();
+    }
 
     public PathSnapshot SnapshotPaths() => new(_inodes.Values);
 
-    /// <summary>
-    /// Empty inodes go first; they are the majority where many files are created and removed. Large directories go
-    /// last, as refilling them takes many requests.
-    /// </summary>
-    private void Evict()
+    private static int MaxFilesFor(int maxInodes) =>
+        (int)Math.Clamp(s_filesForMemory, maxInodes, (long)ColdPerInode * maxInodes);
+
+    /// <summary>Large directories go last, as refilling them takes many requests.</summary>
+    private static long EvictionRankOf(CachedInode inode) =>
+        inode.LastDentries?.Count > DentryCache.SmallDirectory ? inode.LastUse + (long.MaxValue / 2) : inode.LastUse;
+
+    private CachedInode Add(FileHandle handle)
     {
-        _evictedAt = NextMutation();
-        Evict(inode => inode.IsEmpty);
-        if (IsNearlyFull)
+        // Taken first, as the eviction might replace them.
+        bool wasCold = _cold.TryRemove(handle, out ColdAttributes.Entry cold);
+        if (_inodes.Count >= Math.Max(maxInodes, _raisedLimit))
         {
-            int small = Math.Max(DentryCache.SmallDirectory, _maxInodes / 32);
-            long retained = 0;
-            Evict(inode => inode.LastDentries is not { } dentries || dentries.Count <= small
-                || (retained += dentries.Count) > MaxDentries);
+            EvictInodes();
         }
-        if (IsNearlyFull)
+        CachedInode inode = new(handle, _evictedAt, validity);
+        if (wasCold)
         {
-            InvalidateAll();
-            Evict(_ => true);
-            // With this many inodes in use, a scan for each new one would find nothing to evict.
-            _maxInodes = Math.Max(_maxInodes, 2 * _inodes.Count);
+            inode.Store(cold.Attributes, CacheStamp.OnlyLeased(cold.Lease, validity.InvalidatedAt));
+        }
+        inode.NoteUsed(++_uses);
+        _inodes.Add(handle.Packed, inode);
+        return inode;
+    }
+
+    /// <summary>
+    /// Empty inodes go first; they are the majority where many files are created and removed. If that frees little, the
+    /// least recently used quarter follows.
+    /// </summary>
+    private void EvictInodes()
+    {
+        // Pooled: garbage of this size would cause full collections.
+        long[] ranks = ArrayPool<long>.Shared.Rent(_inodes.Count);
+        int candidates = 0;
+        foreach (CachedInode inode in _inodes.Values)
+        {
+            if (inode is { IsEvictable: true, IsEmpty: true })
+            {
+                Evict(inode);
+            }
+            else if (inode.IsEvictable)
+            {
+                ranks[candidates++] = EvictionRankOf(inode);
+            }
+        }
+        int nearlyFull = maxInodes - (maxInodes / 8);
+        if (_inodes.Count >= nearlyFull && candidates > 0)
+        {
+            ranks.AsSpan(0, candidates).Sort();
+            EvictUpTo(ranks[Math.Min(candidates, _inodes.Count - (maxInodes * 3 / 4)) - 1]);
+        }
+        ArrayPool<long>.Shared.Return(ranks);
+        // With this many inodes in use, a scan for each new one would find nothing to evict.
+        _raisedLimit = _inodes.Count >= nearlyFull ? 2 * _inodes.Count : 0;
+    }
+
+    private void EvictUpTo(long rank)
+    {
+        foreach (CachedInode inode in _inodes.Values)
+        {
+            if (inode.IsEvictable && EvictionRankOf(inode) <= rank)
+            {
+                Evict(inode);
+            }
         }
     }
 
-    private void Evict(Predicate<CachedInode> which)
+    private void Evict(CachedInode inode)
     {
-        foreach ((ulong key, CachedInode inode) in _inodes)
+        if (inode.TryGetLeased(out FileAttributes attributes))
         {
-            if (inode.IsEvictable && which(inode))
+            _cold.Add(new ColdAttributes.Entry(attributes, inode.Stamp.Lease));
+        }
+        _evictedAt = Math.Max(_evictedAt, inode.LastMutation);
+        data.Invalidate(inode);
+        inode.NoteEvicted();
+        _inodes.Remove(inode.Handle.Packed);
+    }
+
+    /// <summary>Drops the dentries of the least recently used directories, until an eighth is free.</summary>
+    private void EvictDentries()
+    {
+        CachedInode[] directories = [.. _inodes.Values.Where(inode => inode.LastDentries is not null)];
+        _dentryBytes = directories.Sum(directory => directory.LastDentries!.Bytes);
+        foreach (CachedInode directory in directories.OrderBy(directory => directory.LastUse))
+        {
+            if (_dentryBytes <= KeptDentryBytes)
             {
-                data.Invalidate(inode);
-                _inodes.Remove(key);
+                return;
             }
+            _dentryBytes -= directory.LastDentries!.Bytes;
+            directory.DropDentries();
         }
     }
 }

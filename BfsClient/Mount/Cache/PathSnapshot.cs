@@ -9,15 +9,24 @@ internal sealed class PathSnapshot
     /// <summary>Deeper paths lose their beginning.</summary>
     private const int MaxDepth = 64;
 
-    private readonly Dictionary<ulong, (ulong Parent, byte[] Name)> _parents = new(HandleComparer.Instance);
+    /// <summary>In directories that exceed this in all, only files that were looked up or created have names.</summary>
+    private const int MaxDentries = 1 << 17;
+
+    private readonly Dictionary<ulong, (ulong Parent, ReadOnlyMemory<byte> Name)> _parents =
+        new(HandleComparer.Instance);
 
     public PathSnapshot(IEnumerable<CachedInode> files)
     {
+        int left = MaxDentries;
         foreach (CachedInode file in files)
         {
-            foreach (DentryCache.Entry entry in file.LastDentries?.From(0) ?? [])
+            if (file.LastDentries is { } dentries && dentries.Count <= left)
             {
-                _parents[entry.Handle.Packed] = (file.Handle.Packed, entry.Name);
+                left -= dentries.Count;
+                foreach (DentryCache.Entry entry in dentries.From(0))
+                {
+                    _parents[entry.Handle.Packed] = (file.Handle.Packed, entry.Name);
+                }
             }
             // Dentries follow renames, but a directory that others change has none.
             if (file.LastName is var (directory, name))
@@ -34,9 +43,9 @@ internal sealed class PathSnapshot
         List<string> names = name.Length > 0 ? [PrintableName.Of(name)] : [];
         ulong at = file.Packed;
         while (at != FileHandle.Root.Packed && names.Count < MaxDepth
-            && _parents.TryGetValue(at, out (ulong Parent, byte[] Name) place))
+            && _parents.TryGetValue(at, out (ulong Parent, ReadOnlyMemory<byte> Name) place))
         {
-            names.Add(PrintableName.Of(place.Name));
+            names.Add(PrintableName.Of(place.Name.Span));
             at = place.Parent;
         }
         if (at != FileHandle.Root.Packed)

@@ -14,6 +14,9 @@ internal readonly record struct CacheStamp(long Lease, long Micros, long Mutatio
 
     public static CacheStamp Never => default(CacheStamp).ForReply(isLeased: false);
 
+    /// <summary>For a value whose TTL has expired.</summary>
+    public static CacheStamp OnlyLeased(long lease, long mutation) => new(lease, long.MinValue / 2, mutation, 0);
+
     /// <summary>A request's stamp for its reply, which the lease may not cover.</summary>
     public CacheStamp ForReply(bool isLeased) => isLeased ? this : this with { Lease = NoLease };
 

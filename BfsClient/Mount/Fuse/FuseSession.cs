@@ -34,7 +34,7 @@ internal sealed class FuseSession
     private readonly SignalWatch _signals;
     private readonly PathResolver _paths;
     private readonly CapabilityCheck _capabilities;
-    private readonly KernelView _kernel = new();
+    private readonly KernelView _kernel;
     private readonly KernelDentries _dentries;
     private readonly KernelLinkCounts _linkCounts = new();
     private readonly HandleTable _handles = new();
@@ -55,7 +55,8 @@ internal sealed class FuseSession
         (_files, _options, _work) = (files, options, new BackgroundWork(Fail));
         _requests = new RequestTable(replies, StartRetry, request => _paths!.NoteStale(request));
         _signals = new SignalWatch(files, _requests, isKilled, thread => IsSignalled(thread), later);
-        _dentries = new KernelDentries(files, options.EntryMicros);
+        _kernel = new KernelView(options.MaxNodes);
+        _dentries = new KernelDentries(files, options.EntryMicros, options.MaxDentries);
         _paths = new PathResolver(files, options, _requests, _dentries, _linkCounts, later);
         _capabilities = new CapabilityCheck(files, _kernel.Rights, _dentries, options.ExtendedAttributes,
             caller => CapabilitiesOf(caller));
@@ -66,7 +67,7 @@ internal sealed class FuseSession
         _attributes = new AttributeRequests(files, options, _requests, _paths, encoder, _kernel, _handles, copyUps);
         _opens = new OpenRequests(files, options, _requests, _paths, encoder, _kernel, pages, _handles, copyUps);
         _data = new DataRequests(files, options, _requests, _opens, _kernel, pages, _handles, buffers);
-        _listings = new ListingRequests(files, _requests, _paths, encoder, _handles, buffers);
+        _listings = new ListingRequests(files, _requests, _paths, encoder, _dentries, _handles, buffers);
         _locks = new LockRequests(files, _requests, pages, _handles);
         _xattrs = new XattrRequests(files, _requests, _kernel.Rights, copyUps, buffers);
         _ioctls = new IoctlRequests(files, _requests);
@@ -271,9 +272,6 @@ internal sealed class FuseSession
         if (_kernel.Forget(node, lookups))
         {
             _dentries.Forget(node);
-        }
-        if (!_kernel.Knows(node))
-        {
             _linkCounts.Forget(node);
         }
     }

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
@@ -24,4 +25,10 @@ public sealed record FuseSessionOptions
 
     /// <summary>The size of the kernel's pages, in which it counts the limit of a request.</summary>
     internal int PageBytes { get; init; } = Environment.SystemPageSize;
+
+    /// <summary>Of how many of the kernel's inodes the cached attributes and pages are tracked.</summary>
+    internal int MaxNodes { get; init; } = KernelView.DefaultMaxNodes;
+
+    /// <summary>How many of the kernel's dentries are tracked.</summary>
+    internal int MaxDentries { get; init; } = KernelDentries.DefaultMaxEntries;
 }

@@ -12,10 +12,10 @@ namespace BfsClient.Mount.Fuse;
 /// got replacements: a thread may have passed one before that.
 /// </summary>
 /// <param name="entryMicros">The TTL of the kernel's dentries.</param>
-internal sealed class KernelDentries(FileOperations files, long entryMicros)
+/// <param name="maxEntries">At some 200 bytes each. With more, no path is trusted until these have expired.</param>
+internal sealed class KernelDentries(FileOperations files, long entryMicros, int maxEntries)
 {
-    /// <summary>At some 200 bytes each. With more, no path is trusted until these have expired.</summary>
-    public const int MaxEntries = 1 << 19;
+    public const int DefaultMaxEntries = 1 << 19;
 
     /// <summary>Seconds for a thread to get from a cached dentry to its request.</summary>
     private const int SlackTicks = 3;
@@ -49,6 +49,9 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
     }
 
     public bool IsEmpty => _count == 0 && _now >= _incompleteUntil;
+
+    /// <summary>Listings can fill the table within a TTL, so they leave the rest to lookups.</summary>
+    public bool HasRoomForListing => _count < maxEntries - (maxEntries / 4);
 
     /// <summary>The kernel is sent a dentry.</summary>
     /// <param name="isCached">If not, the entry only links the node to the cached dentries above it.</param>
@@ -102,7 +105,9 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
     /// <summary>A second has passed.</summary>
     public void Tick()
     {
-        if (++_now % _lifeTicks != 0)
+        _now++;
+        // In a filling table, expired entries take the room of listings.
+        if (_now % _lifeTicks != 0 && _count < maxEntries / 4)
         {
             return;
         }
@@ -233,7 +238,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
         {
             Remove(entry);
         }
-        else if (_count < MaxEntries)
+        else if (_count < maxEntries)
         {
             entry = new Entry(key, node);
         }

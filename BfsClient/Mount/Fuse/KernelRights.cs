@@ -7,11 +7,20 @@ namespace BfsClient.Mount.Fuse;
 /// <summary>
 /// The owner, mode and ACL by which the kernel checks calls on each inode. It discards attribute replies that cross a
 /// write or a lock, so it may have any that it was ever given. Only a SETATTR reply is always applied. Entries last
-/// until the kernel forgets the inode, and so are bounded by its inode cache.
+/// until the kernel forgets the inode, and so take a fixed small share of what its inode cache takes.
 /// </summary>
 internal sealed class KernelRights
 {
+    /// <summary>A smaller table is never shrunk.</summary>
+    private const int MinTrimmed = 1 << 16;
+
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
+
+    // Only for nodes whose ACL the kernel has. Apart, so that the garbage collector need not scan all entries.
+    private readonly Dictionary<ulong, Acl> _acls = new(HandleComparer.Instance);
+
+    /// <summary>Whether the kernel was sent attributes of the node, and has not evicted it since.</summary>
+    public bool Contains(ulong node) => _entries.ContainsKey(node);
 
     /// <summary>The kernel is sent these attributes.</summary>
     /// <param name="lookups">The increase of its lookup count.</param>
@@ -43,25 +52,18 @@ internal sealed class KernelRights
     /// <param name="list">A node's ACL; empty if it has none.</param>
     public void NoteAclSent(ulong node, ReadOnlySpan<byte> list)
     {
-        if (_entries.TryGetValue(node, out Entry entry))
+        if (_acls.TryGetValue(node, out Acl first))
         {
-            if (entry.List is not null && !list.SequenceEqual(entry.List))
-            {
-                entry.IsListAmbiguous = true;
-            }
-            entry.List ??= list.ToArray();
-            _entries[node] = entry;
+            _acls[node] = first with { IsAmbiguous = first.IsAmbiguous || !list.SequenceEqual(first.List) };
+        }
+        else if (Contains(node))
+        {
+            _acls.Add(node, new Acl(list.ToArray(), IsAmbiguous: false));
         }
     }
 
     /// <summary>The kernel drops its cached ACL, as it does when it sets the mode or the ACL.</summary>
-    public void InvalidateAcl(ulong node)
-    {
-        if (_entries.TryGetValue(node, out Entry entry))
-        {
-            _entries[node] = entry with { List = null, IsListAmbiguous = false };
-        }
-    }
+    public void InvalidateAcl(ulong node) => _acls.Remove(node);
 
     /// <param name="lookups">The decrease of the lookup count; at zero the kernel has evicted the node.</param>
     public void Forget(ulong node, ulong lookups)
@@ -69,6 +71,13 @@ internal sealed class KernelRights
         if (_entries.Remove(node, out Entry entry) && entry.Lookups > lookups)
         {
             _entries[node] = entry with { Lookups = entry.Lookups - lookups };
+            return;
+        }
+        _acls.Remove(node);
+        if (_entries.Capacity > MinTrimmed && _entries.Count < _entries.Capacity / 8)
+        {
+            _entries.TrimExcess();
+            _acls.TrimExcess();
         }
     }
 
@@ -82,8 +91,8 @@ internal sealed class KernelRights
     public bool HasMode(in FileAttributes file) => Has(file, SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Mode);
 
     /// <summary>Whether it has this ACL or none cached, in which case no check of its has needed one.</summary>
-    public bool HasAcl(ulong node, ReadOnlySpan<byte> list) => _entries.TryGetValue(node, out Entry entry)
-        && !entry.IsListAmbiguous && (entry.List is null || list.SequenceEqual(entry.List));
+    public bool HasAcl(ulong node, ReadOnlySpan<byte> list) =>
+        _acls.TryGetValue(node, out Acl first) ? !first.IsAmbiguous && list.SequenceEqual(first.List) : Contains(node);
 
     private bool Has(in FileAttributes file, SetAttrMask fields) =>
         _entries.TryGetValue(file.Handle.Packed, out Entry entry)
@@ -107,8 +116,10 @@ internal sealed class KernelRights
         return fields;
     }
 
-    /// <param name="List">The first ACL that it was given since it dropped its last; null if none.</param>
     /// <param name="Ambiguous">The fields of which it was sent different values.</param>
-    private record struct Entry(FileRights Last, ulong Lookups, byte[]? List, SetAttrMask Ambiguous,
-        bool IsListAmbiguous);
+    private record struct Entry(FileRights Last, ulong Lookups, SetAttrMask Ambiguous);
+
+    /// <param name="List">The first ACL that it was given since it dropped its last.</param>
+    /// <param name="IsAmbiguous">It was given another one too.</param>
+    private readonly record struct Acl(byte[] List, bool IsAmbiguous);
 }

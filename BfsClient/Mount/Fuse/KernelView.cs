@@ -8,15 +8,12 @@ namespace BfsClient.Mount.Fuse;
 /// opens the file, and the kernel ignores attributes that it requested before it applied others. So this records only
 /// what is certain. It is bounded; an evicted entry counts as stale.
 /// </summary>
-internal sealed class KernelView
+/// <param name="maxNodes">Beyond this many nodes, of some 100 bytes each, the older half is evicted.</param>
+internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
 {
-    /// <summary>Beyond this many nodes, of some 100 bytes each, the older half is evicted.</summary>
-    public const int MaxNodes = 1 << 18;
+    public const int DefaultMaxNodes = 1 << 18;
 
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
-
-    // Whether the kernel has no nodes but those in the table.
-    private bool _isComplete = true;
 
     // A logical clock for eviction.
     private long _now;
@@ -32,8 +29,9 @@ internal sealed class KernelView
         long ctime = attributes.CtimeNanos;
         if (!_entries.TryGetValue(node, out Entry entry))
         {
-            entry.Attributes = _isComplete ? ctime : 0;
-            entry.Size = KernelSize.First(attributes.SizeBytes, isExact: _isComplete);
+            bool isNew = !Rights.Contains(node);
+            entry.Attributes = isNew ? ctime : 0;
+            entry.Size = KernelSize.First(attributes.SizeBytes, isExact: isNew);
         }
         Rights.NoteSent(attributes, lookups);
         // The kernel may apply an older reply that is also in flight.
@@ -43,7 +41,6 @@ internal sealed class KernelView
             Attributes = ctime < entry.Attributes ? 0 : entry.Attributes,
             Pages = ctime < entry.Sent ? 0 : entry.Pages,
             Size = entry.Size.Offered(attributes.SizeBytes),
-            Lookups = entry.Lookups + lookups,
         });
     }
 
@@ -78,8 +75,6 @@ internal sealed class KernelView
         (ulong node, long ctime) = (attributes.Handle.Packed, attributes.CtimeNanos);
         Store(node, EntryOf(node) with { Sent = ctime, Attributes = ctime, Pages = ctime });
     }
-
-    public bool Knows(ulong node) => _entries.ContainsKey(node);
 
     public KernelSize SizeOf(ulong node) => EntryOf(node).Size;
 
@@ -134,21 +129,16 @@ internal sealed class KernelView
     }
 
     /// <param name="lookups">The decrease of the lookup count; at zero the kernel has evicted the node.</param>
-    /// <returns>Whether it has certainly reached zero.</returns>
+    /// <returns>Whether it has reached zero.</returns>
     public bool Forget(ulong node, ulong lookups)
     {
         Rights.Forget(node, lookups);
-        if (!_entries.TryGetValue(node, out Entry entry))
+        if (Rights.Contains(node))
         {
-            return false;
-        }
-        if (entry.Lookups > lookups)
-        {
-            _entries[node] = entry with { Lookups = entry.Lookups - lookups };
             return false;
         }
         _entries.Remove(node);
-        return _isComplete;
+        return true;
     }
 
     private Entry EntryOf(ulong node) => _entries.TryGetValue(node, out Entry entry)
@@ -156,17 +146,16 @@ internal sealed class KernelView
 
     private void Store(ulong node, Entry entry)
     {
-        if (_entries.Count >= MaxNodes && !_entries.ContainsKey(node))
+        if (_entries.Count >= maxNodes && !_entries.ContainsKey(node))
         {
             // Calls in flight concern the newer half.
             foreach ((ulong old, Entry known) in _entries)
             {
-                if (known.LastUsed < _now - (MaxNodes / 2))
+                if (known.LastUsed < _now - (maxNodes / 2))
                 {
                     _entries.Remove(old);
                 }
             }
-            _isComplete = false;
         }
         _entries[node] = entry with { LastUsed = _now++ };
     }
@@ -177,7 +166,6 @@ internal sealed class KernelView
     /// </param>
     /// <param name="Pages">The same for its cached pages.</param>
     /// <param name="Size">Bounds of its cached size.</param>
-    /// <param name="Lookups">Its lookup count.</param>
     /// <param name="LastUsed"><see cref="_now"/> at the last update.</param>
-    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, ulong Lookups, long LastUsed);
+    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, long LastUsed);
 }

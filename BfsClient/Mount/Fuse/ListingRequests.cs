@@ -6,7 +6,7 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>READDIR and READDIRPLUS.</summary>
 internal sealed class ListingRequests(FileOperations files, RequestTable requests, PathResolver paths,
-    AttributeEncoder encoder, HandleTable handles, ReadBuffers buffers)
+    AttributeEncoder encoder, KernelDentries dentries, HandleTable handles, ReadBuffers buffers)
 {
     public ValueTask ReadDir(FuseRequest request, bool plus, ref FuseReader reader)
     {
@@ -50,8 +50,9 @@ internal sealed class ListingRequests(FileOperations files, RequestTable request
         }
         if (plus)
         {
-            // Without a node the kernel takes only the name: for "." and "..", and while the file is dirty.
-            bool known = entry.HasValidAttributes && !NameRequests.IsDots(entry.Name);
+            // Without a node the kernel takes only the name: for "." and "..", while the file is dirty, and while no
+            // more dentries can be tracked.
+            bool known = entry.HasValidAttributes && !NameRequests.IsDots(entry.Name) && dentries.HasRoomForListing;
             FuseEntryOut node = known ? encoder.EntryOf(entry.Attributes) : default;
             if (known)
             {

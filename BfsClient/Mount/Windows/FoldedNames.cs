@@ -8,7 +8,10 @@ namespace BfsClient.Mount.Windows;
 /// listing is cached until another client changes the directory. This mount's own changes update the cache, so that
 /// creating many files does not list the directory each time.
 /// </summary>
-internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long> nowMicros)
+/// <param name="maxNames">
+/// Of all directories, at some 90 bytes each. A directory with more is not cached, but read for each search.
+/// </param>
+internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long> nowMicros, int maxNames = 1 << 21)
 {
     private const int MaxDirectories = 64;
 
@@ -36,40 +39,76 @@ internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long
         {
             return now.Error;
         }
-        if (!_listed.TryGetValue(directory, out Listed? listed) || !listed.Counts(now.Value.CtimeNanos, nowMicros()))
+        if (_listed.TryGetValue(directory, out Listed? cached) && cached.Counts(now.Value.CtimeNanos, nowMicros()))
         {
-            listed = new Listed(now.Value.CtimeNanos);
-            long begun = nowMicros();
-            Errno error = await DirectoryListing.ReadAsync(files, caller, directory, listed.Add);
-            if (error != Errno.Ok)
-            {
-                return error;
-            }
-            listed.FollowUntil = nowMicros() + Math.Max(FollowMicros, (nowMicros() - begun) * FollowPerListing);
-            if (_listed.Count >= MaxDirectories)
-            {
-                _listed.Clear();
-            }
-            _listed[directory] = listed;
+            return new Outcome<string?>(Errno.Ok, cached.Find(name));
         }
-        return new Outcome<string?>(Errno.Ok, listed.Names.GetValueOrDefault(WindowsName.Fold(name)));
+        _listed.Remove(directory);
+        bool fits = now.Value.Names <= maxNames;
+        Listed listed = new(now.Value.CtimeNanos, only: fits ? null : name);
+        long begun = nowMicros();
+        Errno error = await DirectoryListing.ReadAsync(files, caller, directory, listed.Add);
+        if (error != Errno.Ok)
+        {
+            return error;
+        }
+        if (fits)
+        {
+            listed.FollowUntil = nowMicros() + Math.Max(FollowMicros, (nowMicros() - begun) * FollowPerListing);
+            Store(directory, listed);
+        }
+        return new Outcome<string?>(Errno.Ok, listed.Find(name));
     }
 
     /// <summary>This mount has created the name.</summary>
-    public void Added(FileHandle directory, string name) =>
-        _listed.GetValueOrDefault(directory)?.Follow(name, isThere: true);
+    public void Added(FileHandle directory, string name)
+    {
+        if (_listed.TryGetValue(directory, out Listed? listed))
+        {
+            listed.Follow(name, isThere: true);
+            Trim();
+        }
+    }
 
     /// <summary>This mount has removed the name.</summary>
     public void Removed(FileHandle directory, string name) =>
         _listed.GetValueOrDefault(directory)?.Follow(name, isThere: false);
 
-    private sealed class Listed(long ctimeNanos)
+    private void Store(FileHandle directory, Listed listed)
     {
-        private readonly HashSet<string> _severalSpellings = [];
+        if (_listed.Count >= MaxDirectories)
+        {
+            EvictOne();
+        }
+        _listed[directory] = listed;
+        Trim();
+    }
+
+    private void Trim()
+    {
+        while (_listed.Sum(pair => pair.Value.Count) > maxNames)
+        {
+            EvictOne();
+        }
+    }
+
+    /// <summary>The oldest listing goes; one that took long counts as younger.</summary>
+    private void EvictOne() => _listed.Remove(_listed.MinBy(pair => pair.Value.FollowUntil).Key);
+
+    /// <param name="only">The one name whose spellings are kept; null: all.</param>
+    private sealed class Listed(long ctimeNanos, string? only)
+    {
+        private static readonly EqualityComparer<string> s_folded = EqualityComparer<string>.Create(
+            (one, other) => WindowsName.Fold(one!) == WindowsName.Fold(other!),
+            name => WindowsName.Fold(name).GetHashCode(StringComparison.Ordinal));
+
+        // Of each name, the first spelling in sort order.
+        private readonly HashSet<string> _names = new(s_folded);
+        private readonly HashSet<string> _severalSpellings = new(s_folded);
         private bool _followed;
         private bool _outdated;
 
-        public Dictionary<string, string> Names { get; } = new(StringComparer.Ordinal);
+        public int Count => _names.Count;
 
         public long FollowUntil { get; set; }
 
@@ -78,32 +117,33 @@ internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long
         public bool Counts(long ctime, long now) =>
             !_outdated && (_followed ? ctime != ctimeNanos && now < FollowUntil : ctime == ctimeNanos);
 
+        public string? Find(string name) => _names.TryGetValue(name, out string? spelled) ? spelled : null;
+
         public void Add(string name, in FileAttributes attributes, bool settled)
         {
-            string folded = WindowsName.Fold(name);
-            if (Names.TryAdd(folded, name))
+            if ((only is not null && !s_folded.Equals(name, only)) || _names.Add(name))
             {
                 return;
             }
-            _severalSpellings.Add(folded);
-            if (string.CompareOrdinal(name, Names[folded]) < 0)
+            _severalSpellings.Add(name);
+            if (string.CompareOrdinal(name, Find(name)) < 0)
             {
-                Names[folded] = name;
+                _names.Remove(name);
+                _names.Add(name);
             }
         }
 
         public void Follow(string name, bool isThere)
         {
             _followed = true;
-            string folded = WindowsName.Fold(name);
             if (isThere)
             {
-                Names.TryAdd(folded, name);
+                _names.Add(name);
                 return;
             }
             // Another spelling of the name becomes visible.
-            _outdated |= _severalSpellings.Contains(folded);
-            Names.Remove(folded);
+            _outdated |= _severalSpellings.Contains(name);
+            _names.Remove(name);
         }
     }
 }

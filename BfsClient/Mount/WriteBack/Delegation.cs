@@ -132,6 +132,7 @@ internal sealed class Delegation
     public void Use()
     {
         (_mutations, _usedMicros) = (_mutations + 1, _nowMicros());
+        Extent.Wanted.NoteMutation();
         ReturnIfRecalled();
         if (IsGranted && !IsRequesting && _queue.BlocksAvailable <= SpareBlocks)
         {

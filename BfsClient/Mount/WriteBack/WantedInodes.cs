@@ -30,13 +30,18 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     /// <summary>A grant that is recalled sooner was not worth its round trips.</summary>
     private const long UsefulMicros = 400_000;
 
+    /// <summary>In a tree that exceeds one request, each mutation pays for so many inodes.</summary>
+    private const int CreditPerMutation = 8;
+
+    /// <summary>A search that finds nothing takes time too.</summary>
+    private const int MinSearchCost = 64;
+
     private const int MaxTracked = 4096;
     private const int MaxSingles = 64;
-    private const int MaxLevels = 32;
-    private const int MaxVisited = 1 << 17;
 
     private readonly Dictionary<FileHandle, Demand> _demands = [];
     private readonly List<FileHandle> _singles = [];
+    private readonly TreeSearch _search = new(inodes, held);
 
     // The directory that contains the last misses on existing files, and whether they span its subdirectories.
     private FileHandle _tree;
@@ -49,6 +54,10 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private long _searchedListed;
     private bool _requestsAhead;
 
+    // How many more inodes of large trees may be requested. Mutations that are scattered over more inodes than the
+    // cache can mark as held would each request hundreds in vain.
+    private int _credit = inodes.MaxInodes;
+
     // Of the last request: how many of its inodes were missed themselves, and the tree that supplied the rest.
     private int _requestedSingles;
     private FileHandle _requestedTree;
@@ -60,9 +69,12 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
 
     private bool HasTreeDemand => _treeMisses >= MinMisses || (_requestsAhead && NewlyListed >= MinAhead);
 
-    private bool MayFindMoreInTree => NewlyListed > 0 || nowMicros() >= _nextSearchMicros || !held.Contains(_tree);
+    private bool MayFindMoreInTree =>
+        !held.Contains(_tree) || (_credit > 0 && (NewlyListed > 0 || nowMicros() >= _nextSearchMicros));
 
     private long NewlyListed => inodes.Listed - _searchedListed;
+
+    public void NoteMutation() => _credit = Math.Min(inodes.MaxInodes, _credit + CreditPerMutation);
 
     /// <summary>Counts a miss before it happens, if that makes the tree wanted.</summary>
     /// <param name="file">What the removal's name leads to; it is not held.</param>
@@ -74,7 +86,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         {
             return false;
         }
-        NoteTreeMiss(removal.File, isDeep: removal.Op == FileOp.Rmdir);
+        NoteTreeMiss(removal.File, NameHash.KeyOf(removal.Name), isDeep: removal.Op == FileOp.Rmdir);
         if (wasRecalled)
         {
             _treeMisses = MinMisses;
@@ -95,12 +107,12 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
                     NoteMiss(mutation.Result.Created.Handle, MinMisses);
                 }
                 break;
-            case RemoveMutation when !held.Contains(mutation.File) || !held.Contains(mutation.Result.Unlinked):
-                NoteTreeMiss(mutation.File, isDeep: mutation.Op == FileOp.Rmdir);
+            case RemoveMutation removal when !held.Contains(mutation.File) || !held.Contains(mutation.Result.Unlinked):
+                NoteTreeMiss(mutation.File, NameHash.KeyOf(removal.Name), isDeep: mutation.Op == FileOp.Rmdir);
                 break;
-            case RenameMutation:
+            case RenameMutation rename:
                 NoteMiss(mutation.SecondDirectory);
-                NoteTreeMiss(mutation.File, isDeep: false);
+                NoteTreeMiss(mutation.File, NameHash.KeyOf(rename.Name), isDeep: false);
                 break;
             case WriteMutation or SetAttrMutation or LinkMutation:
                 NoteMiss(mutation.SecondDirectory);
@@ -125,11 +137,12 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
             return wanted;
         }
         // The files of a contended directory would only be recalled.
-        if (!DemandOf(_tree).IsRefused)
+        bool isExhausted = DemandOf(_tree).IsRefused || _credit <= 0 || _search.AddTo(wanted, _tree, _isDeep);
+        if (!isExhausted)
         {
-            AddTree(wanted);
+            _credit -= Math.Max(MinSearchCost, wanted.Count);
         }
-        if (wanted.Count == _requestedSingles && held.Contains(_tree))
+        else if (wanted.Count == _requestedSingles && held.Contains(_tree))
         {
             _nextSearchMicros = nowMicros() + SearchPauseMicros;
             _requestsAhead &= NewlyListed == 0;
@@ -225,14 +238,16 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         }
         if (inode.FoundIn != default && nowMicros() - DemandOf(file).MissMicros >= SoonMicros)
         {
-            NoteTreeMiss(inode.FoundIn, isDeep: false);
+            NoteTreeMiss(inode.FoundIn, inode.Key, isDeep: false);
         }
         NoteMiss(file);
     }
 
     /// <summary>Widens the tree to contain a directory; after a pause, or far from it, begins a new tree.</summary>
-    private void NoteTreeMiss(FileHandle directory, bool isDeep)
+    /// <param name="key">Of the name that was missed.</param>
+    private void NoteTreeMiss(FileHandle directory, ulong key, bool isDeep)
     {
+        _search.MoveTo(directory, key);
         long now = nowMicros();
         // A program that has listed its way down, like rm -r, will go on in the rest of that tree.
         FileHandle top = PathUpFrom(directory)
@@ -261,38 +276,10 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
 
     private IEnumerable<FileHandle> PathUpFrom(FileHandle at)
     {
-        for (int level = 0; level < MaxLevels && at != default && at != FileHandle.Root; level++)
+        for (int level = 0; level < TreeSearch.MaxLevels && at != default && at != FileHandle.Root; level++)
         {
             yield return at;
             at = inodes.Find(at)?.FoundIn ?? default;
-        }
-    }
-
-    /// <summary>Adds the cached inodes of the tree depth first, in the order in which programs walk it.</summary>
-    private void AddTree(List<FileHandle> wanted)
-    {
-        int left = MaxVisited;
-        Visit(inodes.Find(_tree), MaxLevels);
-
-        void Visit(CachedInode? directory, int levels)
-        {
-            foreach (DentryCache.Entry entry in directory?.LastDentries?.From(0) ?? [])
-            {
-                if (wanted.Count == DelegationWire.MaxListed || --left < 0)
-                {
-                    return;
-                }
-                if (inodes.Find(entry.Handle) is not { } child || !child.TryGetLeased(out FileAttributes attributes)
-                    || (FileTypes.IsDirectory(attributes) && !(_isDeep && levels > 0)))
-                {
-                    continue;
-                }
-                if (!held.Contains(child))
-                {
-                    wanted.Add(entry.Handle);
-                }
-                Visit(child, levels - 1);
-            }
         }
     }
 

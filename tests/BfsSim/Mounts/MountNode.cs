@@ -35,7 +35,7 @@ internal sealed class MountNode : SimNode
     private Action<string>? _trace;
 
     public MountNode(int index, MountOptions options, ClusterConfig config, VirtualNetwork network, IKeyExchange keys,
-        EventQueue events, KernelModel kernel, SimRandom random)
+        EventQueue events, KernelModel kernel, SimRandom random, CacheLimits caches)
         : base(config.N + index, events, random, clockSkewMillis: 0)
     {
         (Index, Options, Kernel, _events) = (index, options, kernel, events);
@@ -46,6 +46,7 @@ internal sealed class MountNode : SimNode
         MountStackOptions files = MountStackOptions.For(options, new Caller(0, 0), Invoker) with
         {
             Rollbacks = new(),
+            MaxInodes = caches.Inodes,
             HasVersion8 = () => !Invoker.IsOfEarlierRelease && Invoker.Client.HasVersion8,
         };
         _stack = new MountStack(Invoker, files, NowMicros, After, Log);
@@ -57,6 +58,8 @@ internal sealed class MountNode : SimNode
             Strict = options.Strict,
             ReadaheadBytes = options.ReadaheadKib * 1024,
             PageBytes = Page.Bytes,
+            MaxNodes = caches.KernelNodes,
+            MaxDentries = caches.KernelNames,
         };
         _session = new FuseSession(_stack.Files, kernel, session, kernel.IsKilled,
             action => After(TimeSpan.FromSeconds(1), action))

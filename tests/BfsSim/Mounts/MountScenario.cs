@@ -54,6 +54,9 @@ internal sealed record MountScenario
     /// <summary>From here on the seeds repeat, with snapshots.</summary>
     private const long FirstSnapshotSeed = 3_000_000;
 
+    /// <summary>From here on they repeat again. In every other such range the caches hold only a few files.</summary>
+    private const long FirstSmallCacheSeed = 2 * FirstSnapshotSeed;
+
     private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
         Step.SwapLinkedDirectory, Step.ExchangeDirectory];
 
@@ -122,12 +125,18 @@ internal sealed record MountScenario
     /// <summary>Of the programs' steps, how many follow a snapshot.</summary>
     public int SnapshotsPerMille { get; init; }
 
+    public CacheLimits Caches { get; init; } = new();
+
     /// <summary>
     /// The seed's last digit says which episodes there are, or that there is one mount. The digit before it is odd for
     /// partial delegations.
     /// </summary>
     public static MountScenario Draw(long seed, SimRandom random)
     {
+        if (seed / FirstSmallCacheSeed % 2 == 1)
+        {
+            return Draw(seed % FirstSmallCacheSeed, random) with { Caches = CacheLimits.Draw(random) };
+        }
         if (seed >= FirstSnapshotSeed)
         {
             return Draw(seed % FirstSnapshotSeed, random).WithSnapshots(random);
@@ -162,7 +171,7 @@ internal sealed record MountScenario
         + $"{LongestThinkMicros} us; per mille: maps {MapsPerMille}, truncations {TruncationsPerMille}, signals "
         + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
         + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us"
-        + $"; {DriveMegabytes} MB, at home {AtHomePerMille} and snapshots {SnapshotsPerMille} per mille"
+        + $"; {DriveMegabytes} MB, at home {AtHomePerMille} and snapshots {SnapshotsPerMille} per mille; {Caches}"
         + (EarlierMount is { } earlier ? $", mount {earlier} of an earlier release" : "")
         + (Episodes.Length == 0 ? "" : $"; episodes {string.Join(' ', Episodes)}, sendfile {SendfilesPerMille} per "
             + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads, races with {RacedChange}" : "")}");

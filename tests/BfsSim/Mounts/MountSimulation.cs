@@ -40,7 +40,7 @@ internal sealed class MountSimulation : ISimulation
         _tree = new SharedTree(scenario, _events, _random.Fork());
         _snapshots = new SnapshotChecks(_tree);
         _cluster = new MountCluster(scenario.Cluster, scenario.DriveMegabytes << 20, scenario.Mounts,
-            scenario.StallsPerMille, _events, _random);
+            scenario.StallsPerMille, _events, _random, scenario.Caches);
         (_scheduler, _mounts) = (_cluster.Scheduler, _cluster.Mounts);
         foreach (MountNode mount in _mounts)
         {

@@ -202,7 +202,7 @@ public sealed class ClientCacheTests : IDisposable
     [Theory]
     [InlineData(1 << 17, 1, 100)]
     [InlineData(4000, 1, 100)]
-    [InlineData(1000, 1000, 1000)]
+    [InlineData(200, 1000, 1000)]
     public void Continued_misses_in_a_large_directory_cache_all_its_dentries(int maxInodes, int least, int most)
     {
         for (int i = 0; i < 5000; i++)
@@ -221,7 +221,7 @@ public sealed class ClientCacheTests : IDisposable
     }
 
     /// <summary>
-    /// Its inodes are evicted from time to time, and refetched with their neighbours; its dentries stay.
+    /// Its inodes are evicted from time to time; their attributes and its dentries stay.
     /// </summary>
     [Fact]
     public void A_directory_with_more_files_than_cached_inodes_is_cached_completely()
@@ -240,9 +240,8 @@ public sealed class ClientCacheTests : IDisposable
             byte[] result = _mount.Execute(Ops.Lookup(directory, $"other{i}"));
             Assert.Equal(Errno.ENOENT, Ops.StatusOf(result));
         }
-        Assert.Empty(_drive.Own.Log);
         Assert.Equal(Errno.Ok, Ops.StatusOf(_mount.Execute(Ops.Lookup(directory, "name0"))));
-        Assert.Single(_drive.Own.Log);
+        Assert.Empty(_drive.Own.Log);
     }
 
     /// <summary>

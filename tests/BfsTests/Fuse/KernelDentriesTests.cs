@@ -77,6 +77,42 @@ public sealed class KernelDentriesTests : IDisposable
     }
 
     [Fact]
+    public void A_link_after_another_call_s_retry_is_checked_and_its_own_retry_is_not()
+    {
+        foreach (string name in (string[])["a", "b", "new a", "new b"])
+        {
+            _mount.MakeElsewhere(Root, name);
+        }
+        (ulong a, ulong b) = (_mount.LookUp(Root, "a"), _mount.LookUp(Root, "b"));
+        // An open makes the replicas retain the replaced files, without a name.
+        _mount.Open(a);
+        _mount.RenameElsewhere(Root, "new a", "a");
+        _mount.RenameElsewhere(Root, "new b", "b");
+        Assert.Equal(Errno.ESTALE, Link(a, "first"));
+        Assert.Equal(Errno.Ok, Link(_mount.LookUp(Root, "a"), "first"));
+        Assert.Equal(Errno.ESTALE, Link(b, "second"));
+        // By a descriptor, the retry has the same source.
+        Assert.Equal(Errno.ENOENT, Link(b, "second"));
+
+        Errno Link(ulong file, string name) =>
+            _mount.Status(FuseOpcode.Link, Root, Bytes(new FuseLinkIn { OldNodeId = file }), Name(name));
+    }
+
+    [Fact]
+    public void A_long_listing_leaves_room_for_the_dentries_of_opens()
+    {
+        using KernelMount mount = new(maxDentries: 16);
+        for (int i = 0; i < 40; i++)
+        {
+            mount.MakeElsewhere(Root, $"name{i}");
+        }
+        ulong handle = mount.Reply<FuseOpenOut>(FuseOpcode.OpenDir, Root, Bytes(new FuseOpenIn())).FileHandle;
+        Assert.Equal(Errno.Ok,
+            mount.Status(FuseOpcode.ReadDirPlus, Root, Bytes(new FuseReadIn { FileHandle = handle, Size = 32_768 })));
+        Assert.Equal(Errno.Ok, mount.TryOpen(mount.LookUp(Root, "name7")));
+    }
+
+    [Fact]
     public void A_name_is_checked_where_this_mount_has_moved_it()
     {
         _mount.MakeDirectoryElsewhere(Root, "d");

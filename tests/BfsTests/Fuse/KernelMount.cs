@@ -18,7 +18,7 @@ internal sealed class KernelMount : IDisposable
 
     private readonly List<Action> _later = [];
 
-    public KernelMount(bool delegates = false)
+    public KernelMount(bool delegates = false, int maxDentries = KernelDentries.DefaultMaxEntries)
     {
         MountStackOptions options = new(1_000_000, Strict: false, LoopMount.Root)
         {
@@ -26,7 +26,8 @@ internal sealed class KernelMount : IDisposable
             HasDelegation = () => delegates,
         };
         Stack = new MountStack(Drive.Own, options, () => 0, (_, _) => { }, Log.Add);
-        Kernel = new TestKernel(Files, () => Drive.Own.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add)
+        Kernel = new TestKernel(Files, () => Drive.Own.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add,
+            maxDentries: maxDentries)
         {
             InvalidatePages = (_, leastSize) =>
             {

@@ -10,7 +10,9 @@ namespace BfsTests.Fuse;
 /// </summary>
 public class KernelViewTests
 {
-    private readonly KernelView _view = new();
+    private const int MaxNodes = 64;
+
+    private readonly KernelView _view = new(MaxNodes);
 
     [Fact]
     public void The_first_attributes_of_a_node_hold()
@@ -46,7 +48,7 @@ public class KernelViewTests
     public void An_evicted_node_is_not_taken_for_a_new_one()
     {
         _view.NoteSent(Of(5, ctime: 1), lookups: 1);
-        for (uint inode = 6; inode < 5 + KernelView.MaxNodes + 1; inode++)
+        for (uint inode = 6; inode < 5 + MaxNodes + 1; inode++)
         {
             _view.NoteSent(Of(inode, ctime: 1), lookups: 1);
         }
@@ -57,12 +59,25 @@ public class KernelViewTests
     [Fact]
     public void Eviction_spares_the_newest_nodes()
     {
-        for (uint inode = 1; inode <= KernelView.MaxNodes + 1; inode++)
+        for (uint inode = 1; inode <= MaxNodes + 1; inode++)
         {
             _view.NoteSent(Of(inode, ctime: 1) with { Mode = 0x81a4 }, lookups: 1);
         }
         Assert.False(Hold(Of(1, ctime: 1)));
-        Assert.True(Hold(Of(KernelView.MaxNodes, ctime: 1)));
+        Assert.True(Hold(Of(MaxNodes, ctime: 1)));
+    }
+
+    [Fact]
+    public void New_nodes_are_known_exactly_after_an_eviction()
+    {
+        for (uint inode = 1; inode <= 3 * MaxNodes; inode++)
+        {
+            _view.NoteSent(Of(inode, ctime: 1), lookups: 2);
+        }
+        Assert.True(Hold(Of(3 * MaxNodes, ctime: 1)));
+        ulong evicted = Of(1, ctime: 1).Handle.Packed;
+        Assert.False(_view.Forget(evicted, lookups: 1));
+        Assert.True(_view.Forget(evicted, lookups: 1));
     }
 
     private bool Hold(in Attributes attributes)

@@ -23,7 +23,8 @@ internal sealed class TestKernel : IFuseReplies
 
     /// <param name="settle">Completes the operations that are in flight.</param>
     public TestKernel(FileOperations files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
-        Action<Action>? later = null, FileHandle? root = null, int pageBytes = 4096)
+        Action<Action>? later = null, FileHandle? root = null, int pageBytes = 4096,
+        int maxDentries = KernelDentries.DefaultMaxEntries)
     {
         _settle = settle;
         FuseSessionOptions options = new()
@@ -34,6 +35,7 @@ internal sealed class TestKernel : IFuseReplies
             ReadaheadBytes = 1 << 20,
             Root = new MountRoot(root ?? FileHandle.Root),
             PageBytes = pageBytes,
+            MaxDentries = maxDentries,
         };
         Session = new FuseSession(files, this, options, isKilled ?? (_ => false), later ?? (_ => { }))
         {

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Mount.Cache;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -14,7 +15,8 @@ internal sealed class TimedMount
     private readonly TestDrive _drive;
 
     /// <param name="delegates">False: as with <c>-o sync</c>.</param>
-    public TimedMount(TestDrive drive, bool delegates, string? snapshot = null)
+    public TimedMount(TestDrive drive, bool delegates, string? snapshot = null,
+        int maxInodes = ClientCache.DefaultMaxInodes)
     {
         _drive = drive;
         DriveClient client = drive.Connect();
@@ -24,6 +26,7 @@ internal sealed class TimedMount
             UsesDelegation = delegates,
             Rollbacks = client.Rollbacks,
             Snapshot = snapshot,
+            MaxInodes = maxInodes,
             HasVersion8 = () => drive.Version >= 8,
             CarriesBulk = () => drive.CarriesBulk,
         };

@@ -12,7 +12,7 @@ public sealed class MountSimulationTests
 
     /// <summary>Short runs, each of which fails without some protection (docs/internals/assurance.md).</summary>
     private static readonly long[] s_seeds =
-        [47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
+        [18, 47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
 
     [Fact]
     [Trait("Category", "Slow")]
@@ -22,6 +22,10 @@ public sealed class MountSimulationTests
     [Trait("Category", "Slow")]
     public void Snapshots_have_what_any_mount_had_closed() => SeedSearch.Find(3000027, "a file in a snapshot",
         seed => Run(seed).Tally["files checked in snapshots"] > 0);
+
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void Mounts_that_keep_evicting_inodes_keep_the_guarantees() => Run(6000018);
 
     [Fact]
     [Trait("Category", "Long")]
