@@ -1,44 +1,57 @@
 using BfsCore;
 using BfsReplica.Offline;
 using BfsReplica.Rescue;
+using BfsReplica.Snfsd;
 
 namespace BfsReplica.Commands;
 
 /// <summary>What "bfs fsck" or "bfs rescue" has found in a replica's directory.</summary>
 internal sealed record Report
 {
-    public Report(string directory, OfflineDrive drive, DriveWalk walk, SavedSnapshots snapshots)
+    /// <param name="options">Its scratch space holds the lists of damaged files for as long as it exists.</param>
+    public Report(OfflineOptions options)
     {
-        (Directory, IsRunning, Saved, Seq) = (directory, drive.IsRunning, drive.Saved, drive.Seq);
+        Directory = options.Directory;
+        DamagedFiles = new DamageList(new Workspace(options.Scratch));
+        DamagedInSnapshots = new DamageList(new Workspace(options.Scratch));
+    }
+
+    public Report(OfflineOptions options, OfflineDrive drive, SavedSnapshots snapshots)
+        : this(options)
+    {
+        (IsRunning, Saved, Seq) = (drive.IsRunning, drive.Saved, drive.Seq);
         (Uncommitted, Digest, Checkpoint) = (drive.Uncommitted, drive.Digest, drive.Checkpoint);
         (PagesChecked, DamagedPageCount) = (drive.PagesChecked, drive.Damaged.Count);
-        (Totals, DamagedFiles, Snapshots, TimeNanos) = (walk.Totals, walk.Damaged, snapshots.All, drive.TimeNanos);
+        (Snapshots, TimeNanos) = (snapshots.All, drive.TimeNanos);
         Findings = !snapshots.AreTablesDamaged ? drive.Findings : [.. drive.Findings, new Finding(Severity.Damage,
             "the snapshots' tables are damaged: snapshots may be missing, and any file in one may be wrong")];
     }
 
     public string Directory { get; }
-    public bool IsRunning { get; }
+    public bool IsRunning { get; init; }
+
+    /// <summary>The image is of no checkpoint, so nothing is known of batches or files.</summary>
+    public bool IsRebuilding { get; init; }
     public SeqNum? Saved { get; }
     public SeqNum? Seq { get; }
     public long? TimeNanos { get; }
     public long Uncommitted { get; }
     public Digest Digest { get; }
     public (SeqNum Seq, Digest Digest)? Checkpoint { get; }
-    public long PagesChecked { get; }
-    public long DamagedPageCount { get; }
-    public (long Files, long Directories, long Bytes) Totals { get; }
-    public IReadOnlyList<DamagedFile> DamagedFiles { get; }
-    public IReadOnlyList<Finding> Findings { get; init; }
+    public long PagesChecked { get; init; }
+    public long DamagedPageCount { get; init; }
+    public DriveTotals Totals { get; init; }
+    public DamageList DamagedFiles { get; }
+    public IReadOnlyList<Finding> Findings { get; init; } = [];
 
     /// <summary>Oldest first.</summary>
-    public IReadOnlyList<SavedSnapshot> Snapshots { get; }
+    public IReadOnlyList<SavedSnapshot> Snapshots { get; } = [];
 
     /// <summary>The one that the archive and <see cref="Totals"/> are of; null for the live files.</summary>
     public SavedSnapshot? Rescued { get; init; }
 
-    /// <summary>With paths in /.snapshots. Only a check looks for them.</summary>
-    public IReadOnlyList<DamagedFile> DamagedInSnapshots { get; init; } = [];
+    /// <summary>With paths in /.snapshots, the newest first. Only a check looks for them.</summary>
+    public DamageList DamagedInSnapshots { get; }
 
     /// <summary>The first damaged pages, with what each belongs to.</summary>
     public IReadOnlyList<(long Page, string Owner)> DamagedPages { get; init; } = [];

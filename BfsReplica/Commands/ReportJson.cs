@@ -4,10 +4,10 @@ using BfsReplica.Rescue;
 namespace BfsReplica.Commands;
 
 /// <summary>The output of --json. Its names are part of the command line's interface.</summary>
-internal sealed record ReportJson(string Directory, bool Running, bool Damaged, bool Incomplete, long? Batch,
-    DateTime? Time, string Digest, long? ImageBatch, long UncommittedBatches, long? Checkpoint,
+internal sealed record ReportJson(string Directory, bool Running, bool Damaged, bool Incomplete, bool Rebuilding,
+    long? Batch, DateTime? Time, string? Digest, long? ImageBatch, long UncommittedBatches, long? Checkpoint,
     string? CheckpointDigest, long Files, long Directories, long Bytes, long PagesVerified, long DamagedPageCount,
-    IReadOnlyList<PageJson> DamagedPages, IReadOnlyList<DamagedFile> DamagedFiles, long? InconsistencyCount,
+    IReadOnlyList<PageJson> DamagedPages, IEnumerable<DamagedFile> DamagedFiles, long? InconsistencyCount,
     IReadOnlyList<string> Inconsistencies, IReadOnlyList<FindingJson> Findings, string? Snapshot,
     IReadOnlyList<SnapshotJson> Snapshots, string Verdict);
 
@@ -17,7 +17,8 @@ internal sealed record PageJson(long Page, string Owner);
 
 internal sealed record FindingJson(string Severity, string Text);
 
+// Only this mode writes a long list without holding its text.
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, WriteIndented = true,
-    GenerationMode = JsonSourceGenerationMode.Serialization)]
+    GenerationMode = JsonSourceGenerationMode.Metadata)]
 [JsonSerializable(typeof(ReportJson))]
 internal sealed partial class ReportJsonContext : JsonSerializerContext;

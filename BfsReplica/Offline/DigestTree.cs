@@ -1,62 +1,62 @@
 using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.State;
+using BfsReplica.Snfsd;
 
 namespace BfsReplica.Offline;
 
-/// <summary>
-/// The interior nodes of a partition tree that are not zero. The pages' own digests would take 64 times the memory.
-/// </summary>
-internal sealed class DigestTree
+/// <summary>The interior nodes of a partition tree. The pages' own digests would take 64 times the space.</summary>
+internal sealed class DigestTree(TreeLayout layout, Workspace workspace)
 {
-    private readonly List<(long Index, Digest Digest)>[] _levels;
+    private readonly LargeArray<Digest>[] _levels =
+        [.. Enumerable.Range(0, layout.PageLevel).Select(_ => new LargeArray<Digest>(workspace))];
 
-    /// <param name="families">The parents of the pages, ascending.</param>
-    public DigestTree(TreeLayout layout, List<(long Index, Digest Digest)> families)
-    {
-        _levels = new List<(long, Digest)>[layout.PageLevel];
-        _levels[^1] = families;
-        var children = new Digest[TreeLayout.Fanout];
-        for (int level = _levels.Length - 2; level >= 0; level--)
-        {
-            _levels[level] = [];
-            foreach (long parent in _levels[level + 1].Select(node => TreeLayout.ParentOf(node.Index)).Distinct())
-            {
-                Read(level + 1, parent * TreeLayout.Fanout, children);
-                _levels[level].Add((parent, NodeDigest(layout, level, parent, children)));
-            }
-        }
-    }
+    /// <summary>The families whose ancestors are outdated.</summary>
+    private readonly LargeSet _changed = new(workspace);
 
+    /// <summary>As of the last <see cref="Update"/>, like all levels above the families.</summary>
     public Digest Root => this[0, 0];
 
-    public Digest this[int level, long index]
+    public int FamilyLevel => layout.PageLevel - 1;
+
+    public Digest this[int level, long index] => _levels[level][index];
+
+    /// <summary>It changes nothing, so any thread may call it.</summary>
+    public Digest DigestOfFamily(long family, ReadOnlySpan<Digest> pages) =>
+        layout.NodeDigest(FamilyLevel, family, MemoryMarshal.AsBytes(pages));
+
+    public void SetFamily(long family, Digest digest)
     {
-        get
+        if (this[FamilyLevel, family] != digest)
         {
-            Digest digest = default;
-            Read(level, index, new Span<Digest>(ref digest));
-            return digest;
+            _levels[FamilyLevel][family] = digest;
+            _changed.Add(family);
         }
     }
 
-    public static Digest NodeDigest(TreeLayout layout, int level, long index, ReadOnlySpan<Digest> children) =>
-        layout.NodeDigest(level, index, MemoryMarshal.AsBytes(children));
+    /// <summary>Recomputes the nodes above the families that were set.</summary>
+    public void Update()
+    {
+        Span<Digest> children = stackalloc Digest[TreeLayout.Fanout];
+        for (int level = FamilyLevel - 1; level >= 0; level--)
+        {
+            int bits = (FamilyLevel - level) * TreeLayout.FanoutBits;
+            for (long family = _changed.Next(0); family >= 0; family = _changed.Next(((family >> bits) + 1) << bits))
+            {
+                long index = family >> bits;
+                Read(level + 1, index * TreeLayout.Fanout, children);
+                _levels[level][index] = layout.NodeDigest(level, index, MemoryMarshal.AsBytes(children));
+            }
+        }
+        _changed.Clear();
+    }
 
     /// <summary>The digests of consecutive nodes.</summary>
     public void Read(int level, long first, Span<Digest> digests)
     {
-        digests.Clear();
-        Span<(long Index, Digest Digest)> nodes = CollectionsMarshal.AsSpan(_levels[level]);
-        int found = nodes.BinarySearch(new Position(first));
-        for (int i = found < 0 ? ~found : found; i < nodes.Length && nodes[i].Index < first + digests.Length; i++)
+        for (int i = 0; i < digests.Length; i++)
         {
-            digests[(int)(nodes[i].Index - first)] = nodes[i].Digest;
+            digests[i] = this[level, first + i];
         }
-    }
-
-    private readonly struct Position(long index) : IComparable<(long Index, Digest Digest)>
-    {
-        public int CompareTo((long Index, Digest Digest) other) => index.CompareTo(other.Index);
     }
 }

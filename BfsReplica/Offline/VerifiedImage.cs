@@ -1,29 +1,34 @@
+using System.Buffers;
 using BfsCore;
 using BfsCore.State;
+using BfsReplica.Snfsd;
 using static BfsReplica.Offline.SavedImage;
 
 namespace BfsReplica.Offline;
 
 /// <summary>
-/// Hashes every page of an image. If the root is the checkpoint's, all are intact. Otherwise the stored digests say
-/// which are not, provided that they lead to that root themselves.
+/// Hashes every page of an image, on all cores. If the root is the checkpoint's, all are intact. Otherwise the stored
+/// digests say which are not, provided that they lead to that root themselves. Any thread may read the result.
 /// </summary>
-internal sealed class VerifiedImage : IDisposable
+internal sealed class VerifiedImage
 {
-    private readonly byte[] _content = new byte[FamilyBytes];
+    private readonly Lock _results = new();
+    private readonly LargeSet _families;
     private readonly bool _usesStored;
 
-    public VerifiedImage(SavedImage image, List<Finding> findings, Progress progress)
+    public VerifiedImage(SavedImage image, List<Finding> findings, Workspace workspace, Progress progress)
     {
         Image = image;
-        (Damaged, Unreadable) = (new PageSet(image.Meta.Pages), new PageSet(image.Meta.Pages));
-        (DigestTree actual, DigestTree stored) = Scan(progress);
+        (Damaged, Unreadable) = (new LargeSet(workspace), new LargeSet(workspace));
+        _families = image.FindFamilies();
+        DigestTree actual = new(image.Layout, workspace), stored = new(image.Layout, workspace);
+        Scan(actual, stored, progress);
         Digest root = image.Meta.Root;
         if (actual.Root != root && stored.Root != root && image.TakeStraysFromLog())
         {
             Damaged.Clear();
             PagesChecked = 0;
-            (actual, stored) = Scan(progress);
+            Scan(actual, stored, progress);
         }
         bool hasDigests = !root.IsZero && image.StoredRoot == root;
         _usesStored = stored.Root == root && (image.KnowsCheckpoint || hasDigests);
@@ -48,7 +53,7 @@ internal sealed class VerifiedImage : IDisposable
         }
         if (actual.Root != root)
         {
-            Damaged.AddAll(Unreadable);
+            Damaged.AddAll(Unreadable.Members);
         }
     }
 
@@ -57,18 +62,29 @@ internal sealed class VerifiedImage : IDisposable
     /// <summary>The digests that the pages should have, if those are known; else the ones they have.</summary>
     public DigestTree Tree { get; }
 
-    public PageSet Damaged { get; }
+    public LargeSet Damaged { get; }
 
     /// <summary>The pages of the image file that have I/O errors.</summary>
-    public PageSet Unreadable { get; }
+    public LargeSet Unreadable { get; }
 
     /// <summary>The pages that are in use.</summary>
     public long PagesChecked { get; private set; }
 
+    /// <summary>The first family from this one on that has pages in use, or -1.</summary>
+    public long NextUsedFamily(long family)
+    {
+        family = _families.Next(family);
+        while (family >= 0 && Tree[Tree.FamilyLevel, family].IsZero)
+        {
+            family = _families.Next(family + 1);
+        }
+        return family;
+    }
+
     /// <summary>The digests of a family's pages in <see cref="Tree"/>.</summary>
     public void ReadDigests(long family, Span<Digest> digests)
     {
-        if (Tree[Image.Layout.PageLevel - 1, family].IsZero)
+        if (Tree[Tree.FamilyLevel, family].IsZero)
         {
             digests.Clear();
         }
@@ -78,26 +94,37 @@ internal sealed class VerifiedImage : IDisposable
         }
         else
         {
-            Hash(family, digests);
+            byte[] content = ArrayPool<byte>.Shared.Rent(FamilyBytes);
+            Image.ReadPages(family * Fanout, content.AsSpan(0, FamilyBytes));
+            PageDigests.Of(content.AsSpan(0, FamilyBytes), digests);
+            ArrayPool<byte>.Shared.Return(content);
         }
     }
 
-    public void Dispose()
+    private void Scan(DigestTree actual, DigestTree stored, Progress progress)
     {
-        Damaged.Dispose();
-        Unreadable.Dispose();
+        progress.Begin("verifying the pages", _families.Count * FamilyBytes);
+        Cores.ForEachFamily(_families, (family, content) =>
+        {
+            ScanFamily(family, content, actual, stored);
+            progress.Advance(FamilyBytes);
+        });
+        actual.Update();
+        stored.Update();
     }
 
-    private (DigestTree Actual, DigestTree Stored) Scan(Progress progress)
+    private void ScanFamily(long family, byte[] content, DigestTree actualTree, DigestTree storedTree)
     {
-        using PageSet families = Image.FindFamilies();
-        progress.Begin("verifying the pages", families.Count);
-        List<(long, Digest)> actualNodes = [], storedNodes = [];
-        Digest[] actual = new Digest[Fanout], stored = new Digest[Fanout];
-        for (long family = families.Next(0); family >= 0; family = families.Next(family + 1))
+        Span<Digest> actual = stackalloc Digest[Fanout], stored = stackalloc Digest[Fanout];
+        Image.ReadPages(family * Fanout, content, NoteUnreadable);
+        PageDigests.Of(content, actual);
+        Image.ReadDigests(family, stored);
+        Digest actualNode = actualTree.DigestOfFamily(family, actual);
+        Digest storedNode = actual.SequenceEqual(stored) ? actualNode : storedTree.DigestOfFamily(family, stored);
+        lock (_results)
         {
-            Hash(family, actual);
-            Image.ReadDigests(family, stored);
+            actualTree.SetFamily(family, actualNode);
+            storedTree.SetFamily(family, storedNode);
             for (int i = 0; i < Fanout; i++)
             {
                 if (!actual[i].IsZero || !stored[i].IsZero)
@@ -109,25 +136,14 @@ internal sealed class VerifiedImage : IDisposable
                     Damaged.Add((family * Fanout) + i);
                 }
             }
-            Add(actualNodes, family, actual);
-            Add(storedNodes, family, stored);
-            progress.Advance(1);
         }
-        return (new DigestTree(Image.Layout, actualNodes), new DigestTree(Image.Layout, storedNodes));
     }
 
-    private void Add(List<(long, Digest)> nodes, long family, Digest[] pages)
+    private void NoteUnreadable(long page)
     {
-        if (DigestTree.NodeDigest(Image.Layout, Image.Layout.PageLevel - 1, family, pages)
-            is { IsZero: false } digest)
+        lock (_results)
         {
-            nodes.Add((family, digest));
+            Unreadable.Add(page);
         }
-    }
-
-    private void Hash(long family, Span<Digest> digests)
-    {
-        Image.ReadPages(family * Fanout, _content, Unreadable.Add);
-        PageDigests.Of(_content, digests);
     }
 }

@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.State;
 using BfsReplica.Snfsd;
 using Directory = BfsReplica.Snfsd.Directory;
 
@@ -10,7 +9,8 @@ namespace BfsReplica.Rescue;
 /// Reads what belongs to an inode, in a volume that may hold anything. It skips what is invalid, and notes why.
 /// </summary>
 /// <param name="isDamagedAt">Whether the page at an offset of the region fails its digest.</param>
-internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) : IDisposable
+/// <param name="readsRuns">False leaves out where the data of regular files is.</param>
+internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt, Workspace workspace, bool readsRuns)
 {
     private const int MaxLinkBytes = Volume.BlockBytes;
 
@@ -20,14 +20,34 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
     /// </summary>
     private const int MaxSharedBlocks = 1 << 16;
 
+    /// <summary>Larger directories stay in the order of their keys, which needs no sorting.</summary>
+    private const int MaxSortedNames = 1 << 16;
+
     private readonly Directory _directories = new(volume);
-    private readonly PageSet _read = new(volume.Layout.BlockCount + 1);
+    private readonly LargeSet _read = new(workspace);
+    private readonly LargeList<BlockRun> _runs = new(workspace);
     private readonly List<string> _problems = [];
     private int _shared;
 
     /// <summary>What the service's own code throws if a snapshot's tables lead nowhere.</summary>
     public static bool IsOfInvalidStructure(Exception e) =>
         e is BfsAssertException or ArgumentException or IndexOutOfRangeException or OverflowException;
+
+    public static bool IsValid(in Inode inode) =>
+        inode.IsPlausible && (inode.IsDirectory || inode.Size <= BlockMap.MaxBlocks * Volume.BlockBytes);
+
+    public static bool IsValid(ulong key, ReadOnlySpan<byte> name) =>
+        Names.Check(name) == Errno.Ok && !Names.IsDots(name) && key == NameHash.KeyOf(name);
+
+    /// <exception cref="ArgumentOutOfRangeException">The rest is invalid.</exception>
+    public static void ParseXattrs(Volume volume, in Inode inode, List<(byte[], byte[])> xattrs)
+    {
+        ReadOnlySpan<byte> all = XattrEntries.Of(volume, inode);
+        for (int at = 0; at < all.Length; at += XattrEntries.BytesAt(all, at))
+        {
+            xattrs.Add((XattrEntries.NameAt(all, at).ToArray(), XattrEntries.ValueAt(all, at).ToArray()));
+        }
+    }
 
     /// <returns>A free inode if the number is invalid, or a snapshot's page cannot be found.</returns>
     public Inode Peek(uint number)
@@ -53,8 +73,8 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
     /// <returns>Null if nothing can be made of it.</returns>
     public DriveEntry? Read(byte[] path, uint number)
     {
-        if (Peek(number) is not { IsPlausible: true } inode
-            || (!inode.IsDirectory && inode.Size > BlockMap.MaxBlocks * Volume.BlockBytes))
+        Inode inode = Peek(number);
+        if (!IsValid(inode))
         {
             Note($"left out: inode {number} is free or invalid");
             return null;
@@ -73,13 +93,14 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
         return inode.IsSymlink ? WithTarget(entry) : entry;
     }
 
-    /// <summary>A directory's names, sorted: each is a single path component, and occurs once.</summary>
-    public List<(byte[] Name, uint Inode)> List(in Inode directory)
+    /// <summary>Pushes a directory's names, sorted: each is a single path component, and occurs once.</summary>
+    public void List(in Inode directory, NameStack names)
     {
-        List<(byte[] Name, uint Inode)> names = [];
+        long first = names.Count;
+        bool isByKey = directory.Entries > MaxSortedNames;
         if (directory.IsInline)
         {
-            ReadLeaf(directory.Content, names);
+            ReadLeaf(directory.Content, names, isByKey);
         }
         HashSet<long> own = [];
         _directories.VisitBlocks(directory, (block, isIndex, _) =>
@@ -87,32 +108,28 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
             bool isValid = TryUse(block, own, "its list of names");
             if (isValid && !isIndex)
             {
-                ReadLeaf(volume.Block(block), names);
+                ReadLeaf(volume.Block(block), names, isByKey);
             }
             return isValid;
         });
-        names.Sort((a, b) => a.Name.AsSpan().SequenceCompareTo(b.Name));
+        long found = names.Count - first;
         // A symbolic link and a directory of one name would let an extraction write anywhere.
-        List<(byte[] Name, uint Inode)> unique =
-            [.. names.Where((entry, i) => i == 0 || !entry.Name.AsSpan().SequenceEqual(names[i - 1].Name))];
-        if (unique.Count != directory.Entries || unique.Count != names.Count)
+        names.SortUnique(first);
+        long unique = names.Count - first;
+        if (unique != directory.Entries || unique != found)
         {
-            Note($"it should have {directory.Entries} names, and {unique.Count} different ones were found");
+            Note($"it should have {directory.Entries} names, and {unique} different ones were found");
         }
-        return unique;
     }
 
-    public void Dispose() => _read.Dispose();
-
-    private void ReadLeaf(ReadOnlySpan<byte> leaf, List<(byte[], uint)> names)
+    private void ReadLeaf(ReadOnlySpan<byte> leaf, NameStack names, bool isByKey)
     {
         for (int at = Leaf.HeaderBytes; Leaf.HasEntry(leaf, at); at = Leaf.Next(leaf, at))
         {
-            ReadOnlySpan<byte> name = Leaf.Name(leaf, at);
-            if (Names.Check(name) == Errno.Ok && !Names.IsDots(name)
-                && Leaf.Key(leaf, at) == NameHash.KeyOf(name))
+            ulong key = Leaf.Key(leaf, at);
+            if (IsValid(key, Leaf.Name(leaf, at)))
             {
-                names.Add((name.ToArray(), Leaf.Inode(leaf, at)));
+                names.Push(isByKey ? key : 0, Leaf.Name(leaf, at), Leaf.Inode(leaf, at));
             }
             else
             {
@@ -121,9 +138,10 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
         }
     }
 
-    private List<BlockRun> ReadRuns(in Inode inode)
+    private IEnumerable<BlockRun> ReadRuns(in Inode inode)
     {
-        List<BlockRun> runs = [];
+        _runs.Truncate(0);
+        bool keepsRuns = readsRuns || inode.IsSymlink;
         HashSet<long> indirect = [];
         long end = ((long)inode.Size + Volume.BlockBytes - 1) / Volume.BlockBytes;
         volume.MapOf(inode.Flags).Visit(inode.Map, (block, levels, index) =>
@@ -132,24 +150,32 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
             {
                 return false;
             }
-            if (levels == 0 && runs is [.., var last] && index == last.Index + last.Count
-                && block == last.Block + last.Count)
+            if (levels == 0 && keepsRuns)
             {
-                runs[^1] = last with { Count = last.Count + 1 };
-            }
-            else if (levels == 0)
-            {
-                runs.Add(new BlockRun(index, block, 1));
+                AddToRuns(index, block);
             }
             return true;
         });
-        return runs;
+        return _runs.Items;
+    }
+
+    private void AddToRuns(long index, long block)
+    {
+        if (_runs.Count > 0 && _runs[_runs.Count - 1] is var last && index == last.Index + last.Count
+            && block == last.Block + last.Count)
+        {
+            _runs[_runs.Count - 1] = last with { Count = last.Count + 1 };
+        }
+        else
+        {
+            _runs.Add(new BlockRun(index, block, 1));
+        }
     }
 
     private DriveEntry? WithTarget(DriveEntry link)
     {
-        byte[] target = link.Content ?? (link is { Inode.Size: <= MaxLinkBytes, Runs: [var only] }
-            ? volume.Block(only.Block)[..(int)link.Inode.Size].ToArray() : []);
+        byte[] target = link.Content ?? (link.Inode.Size <= MaxLinkBytes && _runs.Count == 1
+            ? volume.Block(_runs[0].Block)[..(int)link.Inode.Size].ToArray() : []);
         if (target.Length == 0 || target.Contains((byte)0))
         {
             Note("left out: the link's target is invalid");
@@ -167,11 +193,7 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
         }
         try
         {
-            ReadOnlySpan<byte> all = XattrEntries.Of(volume, inode);
-            for (int at = 0; at < all.Length; at += XattrEntries.BytesAt(all, at))
-            {
-                xattrs.Add((XattrEntries.NameAt(all, at).ToArray(), XattrEntries.ValueAt(all, at).ToArray()));
-            }
+            ParseXattrs(volume, inode, xattrs);
         }
         catch (ArgumentOutOfRangeException)
         {
@@ -197,13 +219,12 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
         {
             Note($"{role} is damaged");
         }
-        if (_read.Contains(block))
+        if (!_read.Add(block))
         {
             Note("it has blocks that are used twice");
             _shared = Math.Min(_shared + 1, MaxSharedBlocks);
             return _shared < MaxSharedBlocks;
         }
-        _read.Add(block);
         return true;
     }
 

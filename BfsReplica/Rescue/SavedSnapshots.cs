@@ -55,8 +55,6 @@ internal sealed class SavedSnapshots
                     + "and \"bfs fsck\" lists all"));
     }
 
-    public Volume Open(SavedSnapshot snapshot) => _volume.NewView().Select(snapshot.Entry);
-
     private bool IsDamaged(in SystemFile table, Func<long, bool> isDamagedAt)
     {
         HashSet<long> indirect = [];

@@ -47,7 +47,7 @@ public sealed class BulkRescueTests : ClusterTest
     private static long LastPlacedPage(string replica)
     {
         using var files = ReplicaFiles.Open(replica);
-        var image = new SavedImage(files, []);
+        var image = new SavedImage(files, [], new(pool: null));
         IReadOnlyList<long> pages = new SavedLog(files, isCopy: false, [], image.Meta.Checkpoint).PlacedPages;
         Assert.SkipWhen(pages.Count == 0, "no bulk requests were sent, or the replica was idle and has saved them");
         Assert.Contains(pages, page => page < image.Meta.Used);

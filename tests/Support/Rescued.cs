@@ -1,4 +1,5 @@
 using System.Formats.Tar;
+using System.Text.Json;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Rescue;
@@ -8,10 +9,10 @@ namespace BfsTests;
 /// <summary>A rescue's report and archive, as another implementation of tar reads it.</summary>
 internal sealed class Rescued
 {
-    public Rescued(string directory, long? through = null, string? snapshot = null)
+    public Rescued(string directory, long? through = null, string? snapshot = null, ScratchSpace? scratch = null)
     {
         var output = new Output();
-        Report = Inspection.Rescue(Options(directory, through), snapshot, output, new Progress());
+        Report = Inspection.Rescue(Options(directory, through, scratch), snapshot, output, new Progress());
         Archive = output.Bytes;
     }
 
@@ -25,10 +26,20 @@ internal sealed class Rescued
     public static Report Check(string directory, long? through = null) =>
         Inspection.Check(Options(directory, through), new Progress());
 
+    public static JsonElement Json(Report report)
+    {
+        using var stream = new MemoryStream();
+        ReportText.WriteJson(report, stream);
+        return JsonDocument.Parse(stream.ToArray()).RootElement;
+    }
+
     public string Text(string path) => new StreamReader(Entries[path].DataStream ?? Stream.Null).ReadToEnd();
 
-    private static OfflineOptions Options(string directory, long? through) =>
-        new(directory, Path.GetTempPath()) { Through = through is { } seq ? new(seq) : null };
+    private static OfflineOptions Options(string directory, long? through, ScratchSpace? scratch = null) =>
+        new(directory, scratch ?? new ScratchSpace(Path.GetTempPath()))
+        {
+            Through = through is { } seq ? new(seq) : null,
+        };
 
     private IEnumerable<TarEntry> Read()
     {

@@ -18,7 +18,7 @@ namespace BfsClient.Commands.Replicas;
 internal sealed class OfflineCommands
 {
     /// <summary>The highest exit status that the replica's program gives by itself.</summary>
-    private const int FoundDamage = 3;
+    private const int HighestStatus = 4;
 
     private readonly Option<bool> _json = new("--json") { Description = "One JSON object, for programs" };
 
@@ -37,7 +37,8 @@ internal sealed class OfflineCommands
 
     private readonly Option<string> _scratch = new("--scratch")
     {
-        Description = "Where the state of a running replica is copied meanwhile (default: $TMPDIR, or /var/tmp)",
+        Description = "Where a large drive's tables and the copy of a running replica's state are kept meanwhile "
+            + "(default: $TMPDIR, or /var/tmp)",
         HelpName = "DIR",
     };
 
@@ -45,7 +46,8 @@ internal sealed class OfflineCommands
     {
         var shared = new OfflineCommands();
         Command command = shared.Create("fsck", "Check a replica's pages against their digests, and the file system "
-            + "in them. The replica may be stopped or running. Repairs nothing; exits with 3 if it finds damage.")
+            + "in them. The replica may be stopped or running. Repairs nothing; exits with 3 if it finds damage, "
+            + "and with 4 if the replica is being rebuilt.")
             .WithExamples("""
                 bfs fsck
                 bfs fsck 2 --json
@@ -179,7 +181,7 @@ internal sealed class OfflineCommands
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => child.Kill());
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => child.Kill());
         child.WaitForExit();
-        return child.ExitCode <= FoundDamage ? child.ExitCode : throw new CommandException(
+        return child.ExitCode <= HighestStatus ? child.ExitCode : throw new CommandException(
             $"reading {directory} ended with status {child.ExitCode}"
             + (output.Length > 0 ? ", and the archive is incomplete" : "")
             + "; if its disk is failing, copy the directory to another one first");

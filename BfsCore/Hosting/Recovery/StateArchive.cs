@@ -73,13 +73,15 @@ internal sealed class StateArchive(ClusterDirectory directory, ReplicaId id)
     private static ArchivedState Describe(string path, ClusterConfig config)
     {
         var files = new StateFiles(path);
+        bool isPartial = files.IsPartial;
         string? problem = files switch
         {
             { Paths: [] } => $"{path} has neither an image nor a vote log",
             { ImageIsTooLong: true } => $"state.image in {path} is longer than state.meta says",
+            _ when isPartial => "the replica was being rebuilt, so its image is a mix of old and new pages",
             _ => files.FirstMismatch(config),
         };
-        return new ArchivedState(Path.GetFileName(path), files.Checkpoint,
+        return new ArchivedState(Path.GetFileName(path), isPartial ? null : files.Checkpoint,
             files.Paths.DefaultIfEmpty(path).Max(File.GetLastWriteTimeUtc), problem);
     }
 

@@ -1,11 +1,9 @@
-using BfsCore.State;
-
 namespace BfsReplica.Snfsd;
 
 /// <summary>The part of <see cref="ConsistencyCheck"/> for blocks: each used one has exactly one reference.</summary>
-internal sealed class BlockCheck(Volume volume, UsedPages used, Inconsistencies problems) : IDisposable
+internal sealed class BlockCheck(Volume volume, UsedPages used, Workspace workspace, Inconsistencies problems)
 {
-    private readonly PageSet _referenced = new(volume.Layout.BlockCount + 1);
+    private readonly LargeSet _referenced = new(workspace);
 
     /// <summary>The blocks referenced so far.</summary>
     public long Count => _referenced.Count;
@@ -14,9 +12,8 @@ internal sealed class BlockCheck(Volume volume, UsedPages used, Inconsistencies 
     public bool Reference(string what, long block, Reach reach = Reach.Narrow)
     {
         if (block > 0 && block <= volume.Zones.Blocks && volume.Zones.Of(block) < (int)reach
-            && !_referenced.Contains(block))
+            && _referenced.Add(block))
         {
-            _referenced.Add(block);
             return true;
         }
         problems.Add($"{what} refers to block {block}, which is already referenced or out of reach");
@@ -40,7 +37,7 @@ internal sealed class BlockCheck(Volume volume, UsedPages used, Inconsistencies 
                 problems.Add($"block {bit + 1} is marked used but belongs to nothing");
             }
         }
-        for (long block = _referenced.Next(0); block >= 0; block = _referenced.Next(block + 1))
+        foreach (long block in _referenced.Members)
         {
             if (!zones.IsUsed(block))
             {
@@ -52,6 +49,4 @@ internal sealed class BlockCheck(Volume volume, UsedPages used, Inconsistencies 
             problems.Compare($"free blocks of zone {zone}", volume.Super.GetZone(zone).Free, free[zone]);
         }
     }
-
-    public void Dispose() => _referenced.Dispose();
 }

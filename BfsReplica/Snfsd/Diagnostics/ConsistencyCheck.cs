@@ -6,16 +6,21 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 public static class ConsistencyCheck
 {
+    /// <summary>How often it visits each inode that is in use.</summary>
+    internal const int Passes = 2;
+
     /// <summary>A description of each inconsistency, up to a thousand; empty if there is none.</summary>
     public static IReadOnlyList<string> Run(FileService service) =>
-        [.. Run(service.Volume, new UsedPages(service.Volume, page => page)).Listed.Select(found => found.Text)];
+        [.. Run(service.Volume, new UsedPages(service.Volume, page => page), pool: null, () => { })
+            .Listed.Select(found => found.Text)];
 
     /// <summary>The volume may hold anything.</summary>
-    internal static Inconsistencies Run(Volume volume, UsedPages used)
+    /// <param name="onInode">Is told of each visit to an inode.</param>
+    internal static Inconsistencies Run(Volume volume, UsedPages used, IChunkPool? pool, Action onInode)
     {
         var problems = new Inconsistencies();
-        using var blocks = new BlockCheck(volume, used, problems);
-        new VolumeCheck(volume, used, blocks, problems).Run();
+        using var workspace = new Workspace(pool);
+        new VolumeCheck(volume, used, workspace, problems, onInode).Run();
         return problems;
     }
 }

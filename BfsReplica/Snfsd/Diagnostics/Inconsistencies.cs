@@ -31,6 +31,15 @@ internal sealed class Inconsistencies
         }
     }
 
+    /// <summary>For checks of every inode: it formats nothing unless the numbers differ.</summary>
+    public void Compare(string what, uint inode, long actual, long expected)
+    {
+        if (actual != expected)
+        {
+            Compare($"{what} {inode}", actual, expected);
+        }
+    }
+
     /// <summary>Enumerates inodes; what is added meanwhile concerns the current one.</summary>
     public IEnumerable<uint> About(IEnumerable<uint> inodes)
     {

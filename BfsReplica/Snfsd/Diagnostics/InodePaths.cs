@@ -6,22 +6,24 @@ namespace BfsReplica.Snfsd;
 /// Finds the paths of inodes in one breadth-first walk; of several paths, the shortest. Unreadable parts of a damaged
 /// volume are skipped.
 /// </summary>
-internal sealed class InodePaths(Volume volume, Directory directories, VolumeLayout layout)
+internal sealed class InodePaths(Volume volume, Workspace workspace)
 {
     /// <summary>Longer paths are truncated at the front, which bounds the output.</summary>
     private const int MaxPathLength = 4096;
 
     private const uint Root = 1;
 
-    /// <summary>A visited directory, with its parent's index in the list and its name.</summary>
-    private readonly record struct Node(uint Inode, int Parent, byte[] Name);
+    /// <summary>A visited directory, with its parent's index in the list and the place of its name.</summary>
+    private readonly record struct Node(uint Inode, long Parent, long Name);
 
     private readonly Dictionary<uint, string?> _paths = [];
-    private readonly List<Node> _tree = [];
-    private readonly HashSet<uint> _entered = [];
-    private readonly HashSet<(uint Block, int Level)> _read = [];
+    private readonly Directory _directories = new(volume);
+    private readonly LargeList<Node> _tree = new(workspace);
+    private readonly ByteStrings _names = new(workspace);
+    private readonly LargeSet _entered = new(workspace);
+    private readonly ReadBlocks _read = new(workspace);
     private int _missing;
-    private int _at;
+    private long _at;
 
     /// <summary>Requests the path of an allocated inode; call before <see cref="Find"/>.</summary>
     public void Want(uint number)
@@ -39,7 +41,7 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
     public void Find()
     {
         DirectoryVisitor onBlock = OnBlock;
-        _tree.Add(new Node(Root, 0, []));
+        _tree.Add(new Node(Root, 0, 0));
         _entered.Add(Root);
         for (_at = 0; _at < _tree.Count && _missing > 0; _at++)
         {
@@ -54,15 +56,15 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
             }
             else
             {
-                directories.VisitBlocks(directory, onBlock);
+                _directories.VisitBlocks(directory, onBlock);
             }
         }
     }
 
     private bool OnBlock(uint block, bool isIndex, int level)
     {
-        // Damage can make many pointers lead to one block, which is read once in each role.
-        if (!layout.HasBlock(block) || !_read.Add((block, isIndex ? level : -1)))
+        PageKind kind = isIndex ? PageKind.DirectoryIndex : PageKind.DirectoryLeaf;
+        if (!volume.Layout.HasBlock(block) || !_read.Add(block, kind, isIndex ? level : 0))
         {
             return false;
         }
@@ -87,13 +89,13 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
 
     private void OnName(uint number, ReadOnlySpan<byte> name)
     {
-        if (number < 1 || number > layout.InodeCount)
+        if (number < 1 || number > volume.Layout.InodeCount)
         {
             return;
         }
         if (volume.GetInode(number).IsDirectory && _entered.Add(number))
         {
-            _tree.Add(new Node(number, _at, name.ToArray()));
+            _tree.Add(new Node(number, _at, _names.Add(name)));
         }
         if (_paths.TryGetValue(number, out string? path) && path == null)
         {
@@ -107,10 +109,10 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
     {
         var parts = new List<string> { PrintableName.Of(name) };
         int length = parts[0].Length;
-        int at = _at;
+        long at = _at;
         for (; at != 0 && length < MaxPathLength; at = _tree[at].Parent)
         {
-            parts.Add(PrintableName.Of(_tree[at].Name));
+            parts.Add(PrintableName.Of(_names[_tree[at].Name]));
             length += parts[^1].Length + 1;
         }
         if (at != 0)

@@ -3,13 +3,15 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>The part of <see cref="ConsistencyCheck"/> for the lists that begin in the superblock.</summary>
-/// <param name="inodes">The inodes that are not blank.</param>
-internal sealed class ListCheck(Volume volume, IReadOnlyList<uint> inodes, BlockCheck blocks, Inconsistencies problems)
+internal sealed class ListCheck(Volume volume, BlockCheck blocks, Workspace workspace, Inconsistencies problems)
 {
-    private readonly Dictionary<uint, uint> _deferred = [];
+    private readonly LargeArray<uint> _deferred = new(workspace);
+
+    /// <summary>Null unless their lists could be read.</summary>
+    private LargeSet? _queued, _orphans;
 
     /// <summary>The deferred blocks that a file still counts; known after <see cref="CheckDeferred"/>.</summary>
-    public uint DeferredOf(uint inode) => _deferred.GetValueOrDefault(inode);
+    public uint DeferredOf(uint inode) => _deferred[inode];
 
     public void CheckDeferred()
     {
@@ -23,7 +25,7 @@ internal sealed class ListCheck(Volume volume, IReadOnlyList<uint> inodes, Block
             uint count = (uint)(blocks.Count - before);
             if (volume.IsCountedByOwner(entry))
             {
-                _deferred[entry.Owner] = _deferred.GetValueOrDefault(entry.Owner) + count;
+                _deferred[entry.Owner] += count;
             }
             else
             {
@@ -48,7 +50,7 @@ internal sealed class ListCheck(Volume volume, IReadOnlyList<uint> inodes, Block
 
     public void CheckQueue()
     {
-        var listed = new HashSet<uint>();
+        var listed = new LargeSet(workspace);
         uint previous = 0;
         for (uint at = volume.Super.Uncounted.First; at != 0 && listed.Add(at);
             at = volume.GetInode(at).QueueNext)
@@ -57,18 +59,12 @@ internal sealed class ListCheck(Volume volume, IReadOnlyList<uint> inodes, Block
             previous = at;
         }
         problems.Compare("the last queued directory", volume.Super.Uncounted.Last, previous);
-        foreach (uint number in problems.About(inodes))
-        {
-            if ((volume.GetInode(number).Flags & InodeFlags.Queued) != 0 != listed.Contains(number))
-            {
-                problems.Add($"inode {number} and the queue of directories disagree");
-            }
-        }
+        _queued = listed;
     }
 
     public void CheckOrphans()
     {
-        var listed = new HashSet<uint>();
+        var listed = new LargeSet(workspace);
         for (int client = 0; client < Volume.MaxClients; client++)
         {
             uint previous = 0;
@@ -82,17 +78,24 @@ internal sealed class ListCheck(Volume volume, IReadOnlyList<uint> inodes, Block
         }
         CheckRetained("unclaimed", volume.Super.Unclaimed, volume.Super.UnclaimedBlocks, listed);
         CheckRetained("claimed", volume.Super.Claimed, volume.Super.ClaimedBlocks, listed);
-        foreach (uint number in problems.About(inodes))
+        _orphans = listed;
+    }
+
+    /// <summary>Call after <see cref="CheckQueue"/> and <see cref="CheckOrphans"/>.</summary>
+    public void CheckMembership(uint number, in Inode inode)
+    {
+        bool isOrphan = inode.OrphanOwner != 0, isQueued = (inode.Flags & InodeFlags.Queued) != 0;
+        if (_orphans is not null && inode.Mode != 0 && isOrphan != _orphans.Contains(number))
         {
-            ref readonly Inode inode = ref volume.GetInode(number);
-            if (inode.Mode != 0 && inode.OrphanOwner != 0 != listed.Contains(number))
-            {
-                problems.Add($"inode {number} and the orphan lists disagree");
-            }
+            problems.Add($"inode {number} and the orphan lists disagree");
+        }
+        if (_queued is not null && isQueued != _queued.Contains(number))
+        {
+            problems.Add($"inode {number} and the queue of directories disagree");
         }
     }
 
-    private void CheckRetained(string which, in RetainedFiles list, long listBlocks, HashSet<uint> listed)
+    private void CheckRetained(string which, in RetainedFiles list, long listBlocks, LargeSet listed)
     {
         uint previous = 0, count = 0;
         long held = 0;

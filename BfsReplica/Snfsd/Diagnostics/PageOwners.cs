@@ -17,20 +17,32 @@ public static class PageOwners
     /// <param name="region">The service's part of the state.</param>
     /// <param name="pages">Numbers of pages of 4 KB of the region, from 0.</param>
     public static IReadOnlyList<PageOwner> Describe(StateRegion region, IReadOnlyList<long> pages) =>
-        VolumeLayout.For(region) is { Fits: true } layout ? new Search(new Volume(region, layout), pages).Run()
-            : [.. pages.Select(page => new PageOwner(page, PageKind.Outside))];
+        Describe(region, pages, pool: null);
 
     /// <summary>Describes pages of the whole state, including the library's.</summary>
     /// <param name="region">The service's part of the state.</param>
     /// <param name="regionStart">The byte of the state where the region starts, a multiple of 4096.</param>
     /// <param name="pages">Numbers of pages of the state, from 0.</param>
-    public static IReadOnlyList<PageOwner> Describe(StateRegion region, long regionStart, IReadOnlyList<long> pages)
+    public static IReadOnlyList<PageOwner> Describe(StateRegion region, long regionStart,
+        IReadOnlyList<long> pages) =>
+        Describe(region, regionStart, pages, pool: null);
+
+    internal static IReadOnlyList<PageOwner> Describe(StateRegion region, long regionStart, IReadOnlyList<long> pages,
+        IChunkPool? pool)
     {
         long firstPage = regionStart / Volume.BlockBytes;
         long[] inRegion = [.. pages.Select(page => page >= firstPage ? page - firstPage : -1)];
-        return [.. pages.Zip(Describe(region, inRegion), (page, owner) => page >= 0 && page < firstPage
+        return [.. pages.Zip(Describe(region, inRegion, pool), (page, owner) => page >= 0 && page < firstPage
             ? new PageOwner(page, PageKind.ReplyTable)
             : owner with { Page = page })];
+    }
+
+    private static List<PageOwner> Describe(StateRegion region, IReadOnlyList<long> pages, IChunkPool? pool)
+    {
+        using var workspace = new Workspace(pool);
+        return VolumeLayout.For(region) is { Fits: true } layout
+            ? new Search(new Volume(region, layout), pages, workspace).Run()
+            : [.. pages.Select(page => new PageOwner(page, PageKind.Outside))];
     }
 
     /// <summary>The owner of a requested block. A deferred block has no inode.</summary>
@@ -39,15 +51,15 @@ public static class PageOwners
         public readonly bool IsFound => Kind != default;
     }
 
-    private sealed class Search(Volume volume, IReadOnlyList<long> pages)
+    private sealed class Search(Volume volume, IReadOnlyList<long> pages, Workspace workspace)
     {
         private const int InodesPerPage = VolumeLayout.InodesPerPage;
 
         private readonly VolumeLayout _layout = volume.Layout;
         private readonly Dictionary<long, Claim> _claims = [];
-        private readonly HashSet<(long Block, PageKind Kind, int Level)> _read = [];
+        private readonly ReadBlocks _read = new(workspace);
         private readonly Directory _directories = new(volume);
-        private readonly InodePaths _paths = new(volume, new Directory(volume), volume.Layout);
+        private readonly InodePaths _paths = new(volume, workspace);
         private int _unclaimed;
         private uint _current;
 
@@ -127,7 +139,7 @@ public static class PageOwners
             {
                 bool exists = OnBlock(block, PageKind.Snapshots, null);
                 isValid &= exists;
-                return exists && levels > 0 && _read.Add((block, PageKind.Snapshots, levels));
+                return exists && levels > 0 && _read.Add(block, PageKind.Snapshots, levels);
             });
             ref readonly SnapshotState state = ref volume.Super.Snapshots;
             Find(state.Catalog);
@@ -135,7 +147,7 @@ public static class PageOwners
             for (int place = 0; isValid && place < volume.Catalog.Count; place++)
             {
                 for (long page = volume.Catalog[place].FirstDead; _unclaimed > 0 && KindOf(page) == PageKind.FreeBlock
-                    && _read.Add((BlockOn(page), PageKind.Snapshots, 0)); page = volume.Versions[page].NextDead)
+                    && _read.Add(BlockOn(page), PageKind.Snapshots, 0); page = volume.Versions[page].NextDead)
                 {
                     OnBlock(BlockOn(page), PageKind.Snapshots, null);
                 }
@@ -154,7 +166,7 @@ public static class PageOwners
         private void FindLocks()
         {
             for (uint at = volume.Super.FirstLocks; OnBlock(at, PageKind.Locks, null)
-                && _read.Add((at, PageKind.Locks, 0)); at = LockTable.NextOf(volume, at))
+                && _read.Add(at, PageKind.Locks, 0); at = LockTable.NextOf(volume, at))
             {
             }
             foreach (DelegationSlot slot in volume.Super.Delegations.Slots)
@@ -193,14 +205,14 @@ public static class PageOwners
         private bool OnFileBlock(long block, int levels, long index) =>
             OnMapBlock(block, levels == 0 ? PageKind.FileBlock : PageKind.IndirectBlock, levels, index);
 
-        /// <returns>Whether it is an indirect block that has not been read in this role.</returns>
+        /// <returns>Whether it is an indirect block that is to be read.</returns>
         private bool OnMapBlock(long block, PageKind kind, int levels, long? index = null) =>
-            OnBlock(block, kind, index) && levels > 0 && _read.Add((block, kind, levels));
+            OnBlock(block, kind, index) && levels > 0 && _read.Add(block, kind, levels);
 
         private bool OnDirectoryBlock(uint block, bool isIndex, int level)
         {
             PageKind kind = isIndex ? PageKind.DirectoryIndex : PageKind.DirectoryLeaf;
-            return OnBlock(block, kind, null) && isIndex && _read.Add((block, kind, level));
+            return OnBlock(block, kind, null) && isIndex && _read.Add(block, kind, level);
         }
 
         /// <summary>If damage has given a block several owners, the lowest inode wins.</summary>

@@ -2,30 +2,45 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>The part of <see cref="ConsistencyCheck"/> for inodes, names and quotas; it runs the others.</summary>
-internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck blocks, Inconsistencies problems)
+/// <summary>
+/// The part of <see cref="ConsistencyCheck"/> for inodes and names; it runs the others. The inode table may be larger
+/// than memory, so one pass over it counts, and a second one compares.
+/// </summary>
+internal sealed class VolumeCheck(Volume volume, UsedPages used, Workspace workspace, Inconsistencies problems,
+    Action onInode)
 {
     private readonly Directory _directories = new(volume);
     private readonly QuotaTable _quotas = new(volume);
-    private readonly List<uint> _inodes = [.. used.Inodes()];
-    private readonly Dictionary<uint, uint> _names = [];
-    private readonly Dictionary<uint, uint> _subdirectories = [];
-    private readonly Dictionary<(uint File, uint Directory), int> _namesIn = [];
+    private readonly BlockCheck _blocks = new(volume, used, workspace, problems);
+    private readonly LargeArray<uint> _names = new(workspace);
+
+    /// <summary>Of a directory: its subdirectories. Of a file: its names in its first parent.</summary>
+    private readonly LargeArray<uint> _related = new(workspace);
+    private readonly LargeSet _namedInSecondParent = new(workspace);
 
     public void Run()
     {
-        var lists = new ListCheck(volume, _inodes, blocks, problems);
+        var lists = new ListCheck(volume, _blocks, workspace, problems);
+        var quotas = new QuotaRecount(volume, _blocks, problems);
         problems.Try("the list of deferred frees", lists.CheckDeferred);
         problems.Try("the list of locks", lists.CheckLocks);
         problems.Try("the table of delegations", lists.CheckDelegation);
         CheckInodes(lists);
-        CheckLinks();
         problems.Try("a list of orphans", lists.CheckOrphans);
-        CheckParents();
         problems.Try("the queue of directories", lists.CheckQueue);
-        problems.Try("the quota table", CheckQuotas);
-        problems.Try("the list of snapshots", new SnapshotCheck(volume, blocks, problems).Run);
-        blocks.CheckBitmap();
+        quotas.ReadTable();
+        foreach (uint number in problems.About(used.Inodes()))
+        {
+            ref readonly Inode inode = ref volume.GetInode(number);
+            CheckLinks(number, inode);
+            CheckParents(number, inode);
+            lists.CheckMembership(number, inode);
+            quotas.Charge(number, inode);
+            onInode();
+        }
+        quotas.Compare();
+        problems.Try("the list of snapshots", new SnapshotCheck(volume, _blocks, problems).Run);
+        _blocks.CheckBitmap();
     }
 
     private void CheckInodes(ListCheck lists)
@@ -33,25 +48,26 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         // Those of a resize may not be added yet.
         uint all = Math.Clamp(volume.Super.InodeCount, volume.Layout.FoundingInodes, volume.Layout.InodeCount);
         problems.Compare("inodes", volume.Super.InodeCount, all);
-        foreach (long bit in used.SetBits(Part.InodeBitmap, volume.LastInode + 1L))
+        var allocated = new LargeSet(workspace);
+        foreach (uint number in problems.About(used.Inodes().Where(number => volume.GetInode(number).Mode != 0)))
         {
-            if (bit > 0 && volume.GetInode((uint)bit).Mode == 0)
-            {
-                problems.Add($"inode {bit} is marked used but free");
-            }
-        }
-        uint count = 0;
-        foreach (uint number in problems.About(_inodes.Where(number => volume.GetInode(number).Mode != 0)))
-        {
-            count++;
+            allocated.Add(number);
             if (!volume.InodeUsed(number) || number > volume.LastInode)
             {
                 problems.Add($"inode {number} is used but marked free");
             }
             string what = $"inode {number}";
             problems.Try(what, () => CheckContent(what, number, lists.DeferredOf(number)));
+            onInode();
         }
-        problems.Compare("free inodes", volume.Super.InodesFree, all - count);
+        foreach (long bit in used.SetBits(Part.InodeBitmap, volume.LastInode + 1L))
+        {
+            if (bit > 0 && !allocated.Contains(bit))
+            {
+                problems.Add($"inode {bit} is marked used but free");
+            }
+        }
+        problems.Compare("free inodes", volume.Super.InodesFree, all - allocated.Count);
     }
 
     private void CheckContent(string what, uint number, uint deferred)
@@ -59,13 +75,13 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         ref readonly Inode inode = ref volume.GetInode(number);
         if (inode.HasXattrs)
         {
-            _ = blocks.Reference(what, inode.XattrBlock);
+            _ = _blocks.Reference(what, inode.XattrBlock);
         }
-        (long before, long found) = (blocks.Count, problems.Count);
+        (long before, long found) = (_blocks.Count, problems.Count);
         if (inode.IsDirectory)
         {
             _directories.VisitBlocks(inode,
-                (block, _, level) => blocks.Reference(what, block, level > 0 ? Reach.Near : Reach.Narrow));
+                (block, _, level) => _blocks.Reference(what, block, level > 0 ? Reach.Near : Reach.Narrow));
             // Listing an index that is no tree might not end.
             if (problems.Count == found)
             {
@@ -74,11 +90,11 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         }
         else if (!inode.IsInline)
         {
-            blocks.Reference(what, inode.Map, volume.MapOf(inode.Flags));
+            _blocks.Reference(what, inode.Map, volume.MapOf(inode.Flags));
             CheckTail(number, inode);
         }
-        problems.Compare($"blocks of {what}", inode.Blocks,
-            (uint)(blocks.Count - before) + deferred + (inode.IsRegular ? inode.Freed : 0));
+        problems.Compare("blocks of inode", number, inode.Blocks,
+            (uint)(_blocks.Count - before) + deferred + (inode.IsRegular ? inode.Freed : 0));
     }
 
     private void CheckTail(uint number, in Inode inode)
@@ -104,7 +120,7 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
             s.LastKey = key;
             return true;
         });
-        problems.Compare($"entries of directory {number}", inode.Entries, state.Count);
+        problems.Compare("entries of directory", number, inode.Entries, state.Count);
     }
 
     private void CheckName(uint directory, ulong key, ulong lastKey, uint target, scoped ReadOnlySpan<byte> name)
@@ -118,55 +134,55 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
             problems.Add($"a name in directory {directory} refers to inode {target}, which is free");
             return;
         }
-        _names[target] = _names.GetValueOrDefault(target) + 1;
-        _namesIn[(target, directory)] = _namesIn.GetValueOrDefault((target, directory)) + 1;
+        _names.Change(target)++;
         CheckTree(directory, target);
-        if (volume.GetInode(target).IsDirectory)
+        ref readonly Inode inode = ref volume.GetInode(target);
+        if (inode.IsDirectory)
         {
-            _subdirectories[directory] = _subdirectories.GetValueOrDefault(directory) + 1;
-            problems.Compare($"parent of directory {target}", volume.GetInode(target).Parent, directory);
+            _related.Change(directory)++;
+            problems.Compare("parent of directory", target, inode.Parent, directory);
+            return;
+        }
+        if (inode.FirstParent == directory)
+        {
+            _related.Change(target)++;
+        }
+        if (inode.SecondParent == directory)
+        {
+            _namedInSecondParent.Add(target);
         }
     }
 
-    private void CheckLinks()
+    private void CheckLinks(uint number, in Inode inode)
     {
-        foreach (uint number in problems.About(_inodes))
+        uint names = _names[number];
+        if (inode.Mode == 0 || (inode.OrphanOwner != 0 && names == 0 && inode.Nlink == 0))
         {
-            ref readonly Inode inode = ref volume.GetInode(number);
-            uint names = _names.GetValueOrDefault(number);
-            if (inode.Mode == 0 || (inode.OrphanOwner != 0 && names == 0 && inode.Nlink == 0))
-            {
-                continue;
-            }
-            uint expected = !inode.IsDirectory ? names : 2 + _subdirectories.GetValueOrDefault(number);
-            problems.Compare($"links of inode {number}", inode.Nlink, expected);
-            if (inode.IsDirectory && number != 1)
-            {
-                problems.Compare($"names of directory {number}", names, 1);
-            }
+            return;
+        }
+        problems.Compare("links of inode", number, inode.Nlink, inode.IsDirectory ? 2L + _related[number] : names);
+        if (inode.IsDirectory && number != 1)
+        {
+            problems.Compare("names of directory", number, names, 1);
         }
     }
 
     /// <summary>A file's parents hold names of it, and it has one unless a scan is due.</summary>
-    private void CheckParents()
+    private void CheckParents(uint number, in Inode file)
     {
-        bool isComplete = volume.Super.Parents is { WasScanned: true, IsIncomplete: false, NextInode: 0 };
-        foreach (uint number in problems.About(_inodes))
+        if (file.Nlink == 0 || file.IsDirectory)
         {
-            ref readonly Inode file = ref volume.GetInode(number);
-            if (file.Nlink == 0 || file.IsDirectory)
-            {
-                continue;
-            }
-            (uint first, uint second) = (file.FirstParent, file.SecondParent);
-            long neededNames = first == second ? Math.Max(2, file.Nlink) : 1;
-            bool isFirstWrong = first == 0
-                ? second != 0 || (isComplete && volume.Has(Feature.ConfinedClients))
-                : _namesIn.GetValueOrDefault((number, first)) < neededNames;
-            if (isFirstWrong || (second != 0 && !_namesIn.ContainsKey((number, second))))
-            {
-                problems.Add($"inode {number} has the wrong parents {first} and {second}");
-            }
+            return;
+        }
+        bool isComplete = volume.Super.Parents is { WasScanned: true, IsIncomplete: false, NextInode: 0 };
+        (uint first, uint second) = (file.FirstParent, file.SecondParent);
+        long neededNames = first == second ? Math.Max(2, file.Nlink) : 1;
+        bool isFirstWrong = first == 0
+            ? second != 0 || (isComplete && volume.Has(Feature.ConfinedClients))
+            : _related[number] < neededNames;
+        if (isFirstWrong || (second != 0 && !_namedInSecondParent.Contains(number)))
+        {
+            problems.Add($"inode {number} has the wrong parents {first} and {second}");
         }
     }
 
@@ -183,36 +199,5 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         {
             problems.Add($"inode {target} is in directory {directory}, but not in its tree");
         }
-    }
-
-    /// <summary>Recomputes the usage of every quota.</summary>
-    private void CheckQuotas()
-    {
-        ref readonly Superblock super = ref volume.Super;
-        (long before, long found) = (blocks.Count, problems.Count);
-        blocks.Reference("the quota table", super.QuotaFile.Map, volume.SystemMap(Reach.Narrow));
-        if (problems.Count > found)
-        {
-            return;
-        }
-        problems.Compare("blocks of the quota table", super.QuotaFile.Blocks, blocks.Count - before);
-        uint[] charged = [.. _inodes.Where(number => volume.GetInode(number) is { Mode: not 0, IsRetained: false })];
-        ILookup<ulong, uint> byUser = charged.ToLookup(number => (ulong)volume.GetInode(number).Uid);
-        ILookup<ulong, uint> byTree = charged.ToLookup(number => FileLimits.FirstTree + volume.GetInode(number).Tree);
-        uint quotas = 0;
-        for (ulong at = _quotas.Next(0); at != ulong.MaxValue; at = _quotas.Next(at + 1))
-        {
-            Quota quota = _quotas.Get(at);
-            if (quota.IsLimited)
-            {
-                quotas++;
-            }
-            uint[] files = [.. at < FileLimits.FirstTree
-                ? byUser[at].Where(number => _quotas.HasCounted(quota, number)) : byTree[at]];
-            problems.Compare($"files of quota {at}", quota.Inodes, files.Length);
-            problems.Compare($"blocks of quota {at}", quota.Blocks,
-                files.Sum(number => (long)volume.GetInode(number).QuotaBlocks));
-        }
-        problems.Compare("quotas", super.QuotaCount, quotas);
     }
 }

@@ -11,6 +11,9 @@ internal sealed class Inspections(Run run, Cluster cluster)
     /// <summary>How fsck declines a running replica that it cannot copy.</summary>
     private const string Declined = "stop this replica and try again";
 
+    /// <summary>How rescue declines an image that is of no checkpoint.</summary>
+    private const string Rebuilding = "being rebuilt";
+
     private int _rescues;
 
     /// <summary>Checks the directory as earlier faults have left it; the replica may be running.</summary>
@@ -28,14 +31,14 @@ internal sealed class Inspections(Run run, Cluster cluster)
         {
             long needed = TakeDown(target, kills, name);
             File.Delete(archive);
-            report = Inspect(target, "rescue", "--output", archive)!;
-            if (!(bool)report["incomplete"]! && (long)report["batch"]! >= needed)
+            report = Inspect(target, "rescue", "--output", archive);
+            if (report is not null && !(bool)report["incomplete"]! && (long)report["batch"]! >= needed)
             {
                 return null;
             }
             // It may have caught up by fetching a state, and not saved that yet.
             target.Start();
-            return $"it had executed batch {needed}: {report.ToJsonString()}";
+            return $"it had executed batch {needed}: {report?.ToJsonString() ?? Rebuilding}";
         });
         if (Inspect(target, "fsck")!["digest"]!.ToString() is var digest && digest != $"{report!["digest"]}")
         {
@@ -67,13 +70,15 @@ internal sealed class Inspections(Run run, Cluster cluster)
         return batch;
     }
 
-    /// <returns>The report; null if the command has declined a running replica.</returns>
+    /// <returns>The report; null if the command has declined a running or rebuilding replica.</returns>
     private JsonNode? Inspect(Replica target, string command, params string[] options)
     {
         bool mayRun = target.Machine.Processes.Length > 0;
         (Outcome outcome, JsonNode? report) = target.Machine.Json(command,
             [$"{target.Id}", "--scratch", run.Options.Scratch!, .. options]);
-        if (report is null && mayRun && outcome.Output.Contains(Declined, StringComparison.Ordinal))
+        bool isDeclined = (mayRun && outcome.Output.Contains(Declined, StringComparison.Ordinal))
+            || outcome.Output.Contains(Rebuilding, StringComparison.Ordinal);
+        if (report is null && isDeclined)
         {
             run.Say($"  {outcome.Output.Split('\n')[^1]}");
             return null;

@@ -29,7 +29,9 @@ public sealed class LiveBulkCopyTests : IDisposable
         using ReplicaFiles live = ReplicaFiles.Open(_directory.Path), copy = new();
         copy.Votes[0] = LongFile.OpenReadOnly(_directory.File("copied"));
 
-        new LiveCopy(_directory.Path, live, copy, _directory.Path, new Progress()).CopyPayloads(checkpoint: default);
+        using var scratch = new ScratchSpace(_directory.Path);
+        new LiveCopy(_directory.Path, live, copy, scratch, new(scratch), new Progress())
+            .CopyPayloads(checkpoint: default);
 
         List<Finding> findings = [];
         Assert.Single(new SavedLog(copy, isCopy: true, findings, image: new(0)).Current);

@@ -99,11 +99,13 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
     /// <param name="offsetIn">Finds the place in the image's volume.</param>
     private static void Overwrite(string survivor, ReadOnlySpan<byte> bytes, Func<Volume, long> offsetIn)
     {
-        var options = new OfflineOptions(survivor, Path.GetTempPath()) { Through = Rescued.Check(survivor).Saved };
+        using var scratch = new ScratchSpace(Path.GetTempPath());
+        var options = new OfflineOptions(survivor, scratch) { Through = Rescued.Check(survivor).Saved };
         long offset;
-        using (var drive = new OfflineDrive(options, new Progress()))
+        using (var replica = new OpenedReplica(options, new Progress()))
+        using (var drive = new OfflineDrive(replica, options, new Progress()))
         {
-            offset = drive.RegionStart + offsetIn(drive.Volume);
+            offset = drive.RegionStart + offsetIn(drive.NewView().Volume);
         }
         using var image = File.OpenHandle(Path.Combine(survivor, "state.image"), FileMode.Open, FileAccess.Write);
         RandomAccess.Write(image, bytes, offset);

@@ -74,7 +74,7 @@ public sealed class SnapshotRescueTests : IDisposable
         _drive.SaveAndStop();
         _drive.Damage(First.OffsetOf(First.GetInode(_changed.Inode).Map[0]));
 
-        JsonElement json = JsonDocument.Parse(ReportText.Json(Rescued.Check(_drive.Replica))).RootElement;
+        JsonElement json = Rescued.Json(Rescued.Check(_drive.Replica));
         Assert.Equal("/.snapshots/first/changed",
             Assert.Single(json.GetProperty("damagedFiles").EnumerateArray()).GetProperty("path").GetString());
         Assert.Equal(2, json.GetProperty("snapshots").GetArrayLength());

@@ -27,8 +27,15 @@ internal sealed class StateFiles(string directory)
         }
     }
 
-    /// <summary>The checkpoint that the image claims to hold; null if state.meta is missing or damaged.</summary>
+    /// <summary>
+    /// The checkpoint that the image claims to hold, or held before it became partial; null if state.meta is missing or
+    /// damaged.
+    /// </summary>
     public SeqNum? Checkpoint => StateMeta.Decode(ReadMeta())?.Checkpoint;
+
+    /// <summary>Whether a start would find an image that <see cref="StateMeta.IsPartial"/>.</summary>
+    public bool IsPartial =>
+        StateMeta.Decode(ReadMeta()) is { } meta && (ReadJournal()?.For(meta)?.Target ?? meta).IsPartial;
 
     /// <summary>
     /// The image has data beyond what an intact state.meta says, which no configuration can explain. An interrupted
@@ -75,6 +82,22 @@ internal sealed class StateFiles(string directory)
                 + "another size: it was made " + (serviceBytes > 0 ? $"with {serviceBytes}, or " : "") + "with other "
                 + "clients, spareClients or slotsPerClient; the size of a state cannot change by an edit, so undo it "
                 + "(a drive grows with bfs cluster resize)";
+    }
+
+    /// <returns>Null if it is incomplete or unreadable; a start then drops it.</returns>
+    private StateJournal? ReadJournal()
+    {
+        try
+        {
+            using LongFile? journal = LongFile.OpenReadOnly(Path.Combine(directory, "state.journal"));
+            using LongFile? image = LongFile.OpenReadOnly(Path.Combine(directory, "state.image"));
+            return journal is null || image is null ? null
+                : StateJournal.Read(journal.Length, journal.Read, image.Read);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
     }
 
     private byte[] ReadMeta() => Path.Combine(directory, "state.meta") is var path && File.Exists(path)

@@ -71,6 +71,17 @@ public sealed class StateArchiveTests : IDisposable
     }
 
     [Fact]
+    public void A_state_that_was_being_rebuilt_has_no_checkpoint_and_cannot_be_restored()
+    {
+        File.WriteAllBytes(Path.Combine(Home, "state.meta"),
+            new StateMeta(Pages: 1, new SeqNum(256), default, CleanStop: false, Used: 0) { IsPartial = true }.Encode());
+        _archive.SetAside();
+        ArchivedState state = Assert.Single(_archive.List(s_config));
+        Assert.Null(state.Checkpoint);
+        Assert.Contains("being rebuilt", state.Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void The_hole_that_an_interrupted_growth_leaves_makes_no_image_too_long()
     {
         WriteState("old");
