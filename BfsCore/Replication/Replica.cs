@@ -111,6 +111,9 @@ public sealed class Replica : IServerEngine
     /// <summary>An estimate of the pages that the running transfer has yet to fetch.</summary>
     internal long TransferPagesLeft => _parts.Fetch.PagesLeft;
 
+    /// <inheritdoc cref="StateFetch.Work"/>
+    internal long TransferWork => _parts.Fetch.Work;
+
     /// <summary>
     /// The state was fetched, and the log does not lead to it: the host must save the image of the stable checkpoint.
     /// Until then the replica votes for what follows, but announces no checkpoint.

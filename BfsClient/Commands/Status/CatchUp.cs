@@ -11,7 +11,7 @@ internal static class CatchUp
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan TransferPollInterval = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A start does not wait long for machines that are down.</summary>
+    /// <summary>A start in a script does not wait long for machines that are down.</summary>
     private static readonly TimeSpan GlanceTimeout = TimeSpan.FromMilliseconds(300);
 
     /// <summary>How long a start at a terminal follows a replica that makes no progress.</summary>
@@ -40,13 +40,13 @@ internal static class CatchUp
                 {
                     return Failure(config, replicas, patience, watch.HasAdvanced);
                 }
-                if (line is null && watch.Transfers is { } first)
+                if (line is null && watch.IsTransferring)
                 {
                     Output.Warn("waiting for a state transfer; Ctrl-C leaves it running");
-                    line = new StatusLine(first);
+                    line = new StatusLine(watch.Text);
                 }
-                line?.Text = watch.Transfers ?? "catching up";
-                Thread.Sleep(watch.Transfers is null ? PollInterval : TransferPollInterval);
+                line?.Text = watch.Text;
+                Thread.Sleep(watch.IsTransferring ? TransferPollInterval : PollInterval);
             }
         }
         finally
@@ -76,17 +76,28 @@ internal static class CatchUp
         if (wait is null && IsInteractive)
         {
             Follow(config, replicas);
+            return;
         }
-        else if (ThatMustFetch(config, replicas) is [_, ..] behind)
+        ClusterStatus status = StatusSample.Ask(config, GlanceTimeout);
+        if (Array.FindAll(replicas, id => MustFetch(status, id)) is [_, ..] behind)
         {
-            SayInBackground(behind);
+            Output.Say($"the state of {Findings.Replicas(behind)} is fetched in the background; follow with: "
+                + "bfs status --wait 600");
         }
     }
 
-    /// <summary>At a terminal, waits for those of these replicas that must fetch state.</summary>
+    /// <summary>At a terminal, waits for those of these running replicas that must fetch state.</summary>
     public static void Follow(ClusterConfig config, int[] replicas)
     {
-        if (!IsInteractive || ThatMustFetch(config, replicas) is not [_, ..] behind)
+        if (!IsInteractive)
+        {
+            return;
+        }
+        ClusterStatus status = StatusSample.Ask(config, StatusSample.Timeout);
+        // On a busy machine, a replica that has just started is slow to answer.
+        int[] behind =
+            Array.FindAll(replicas, id => MustFetch(status, id) || (status.Answers[id] is null && status.HasQuorum));
+        if (behind.Length == 0)
         {
             return;
         }
@@ -98,16 +109,9 @@ internal static class CatchUp
         SayCaughtUp(behind);
     }
 
-    /// <summary>Includes those that are far behind: a transfer begins only some moments after the start.</summary>
-    private static int[] ThatMustFetch(ClusterConfig config, int[] replicas)
-    {
-        ClusterStatus status = StatusSample.Ask(config, GlanceTimeout);
-        return [.. replicas.Where(id => status.Answers[id] is MonitorAnswer answer
-            && (answer.TransferTarget > 0 || status.IsBehind(answer)))];
-    }
-
-    private static void SayInBackground(int[] replicas) => Output.Say(
-        $"the state of {Findings.Replicas(replicas)} is fetched in the background; follow with: bfs status --wait 600");
+    /// <summary>Also if it is far behind: a transfer begins only some moments after the start.</summary>
+    private static bool MustFetch(ClusterStatus status, int id) =>
+        status.Answers[id] is MonitorAnswer answer && (answer.TransferTarget > 0 || status.IsBehind(answer));
 
     private static void SayCaughtUp(int[] replicas) =>
         Output.Say($"{Findings.Replicas(replicas)} {(replicas.Length == 1 ? "has" : "have")} caught up");

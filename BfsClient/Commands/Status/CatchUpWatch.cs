@@ -22,8 +22,10 @@ internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began)
     /// <summary>The time without progress, as of the last sample.</summary>
     public TimeSpan Stalled { get; private set; }
 
-    /// <summary>The running state transfers in one line; null if there is none.</summary>
-    public string? Transfers { get; private set; }
+    public bool IsTransferring { get; private set; }
+
+    /// <summary>What is waited for, in one line.</summary>
+    public string Text { get; private set; } = "";
 
     public void Add(ClusterStatus sample, TimeSpan now)
     {
@@ -37,10 +39,23 @@ internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began)
         }
         Stalled = now - _advancedAt;
         HasCaughtUp = replicas.All(id => IsUpToDate(sample, id));
-        string[] transfers = [.. replicas.Where(id => sample.TransferOf(id) is not null)
-            .Select(id => $"replica {id}: {sample.TransferOf(id)!.Text}")];
-        Transfers = transfers.Length == 0 ? null : string.Join("; ", transfers);
+        IsTransferring = replicas.Any(id => sample.TransferOf(id) is not null);
+        Text = string.Join("; ", replicas.Where(id => !IsUpToDate(sample, id))
+            .Select(id => $"replica {id}: {Describe(sample, id)}"));
         _last = sample;
+    }
+
+    private static string Describe(ClusterStatus sample, int id)
+    {
+        if (sample.TransferOf(id) is { } transfer)
+        {
+            return transfer.Text;
+        }
+        if (sample.SaveOf(id) is { IsSaved: false } save)
+        {
+            return save.Text;
+        }
+        return sample.Answers[id] is null ? "does not answer" : "catching up";
     }
 
     private bool IsUpToDate(ClusterStatus sample, int id) => sample.Answers[id] is { } answer

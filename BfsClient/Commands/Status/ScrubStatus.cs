@@ -5,7 +5,7 @@ namespace BfsClient.Commands.Status;
 
 /// <summary>A replica's scrubbing, by its own word.</summary>
 /// <param name="PeriodMicros">Null if scrubbing is off.</param>
-/// <param name="BeganAgoMicros">Of the current pass; null if none has begun.</param>
+/// <param name="BeganAgoMicros">Of the current pass; null if unknown.</param>
 /// <param name="LastBeganAgoMicros">
 /// Of the last complete pass, null if there was none. Damage to unread data may have gone unnoticed for this long.
 /// </param>
@@ -13,9 +13,8 @@ namespace BfsClient.Commands.Status;
 internal sealed record ScrubStatus(long? PeriodMicros, long PagesChecked, long PagesInPass, long? BeganAgoMicros,
     long? LastBeganAgoMicros, long? LastEndedAgoMicros)
 {
-    /// <summary>Of the current pass; null if none has begun.</summary>
-    public int? Percent =>
-        BeganAgoMicros is not null && PagesInPass > 0 ? Claimed.Percent(PagesChecked, PagesInPass) : null;
+    /// <summary>Of the current pass; null if its size is unknown.</summary>
+    public int? Percent => PagesInPass > 0 ? Claimed.Percent(PagesChecked, PagesInPass) : null;
 
     /// <summary>For how long no pass has ended.</summary>
     public long? WaitedMicros => LastEndedAgoMicros ?? BeganAgoMicros;

@@ -17,9 +17,7 @@ internal sealed class FiguresQuery(ReplicaId id, UdpTransport transport, EventLo
     public void OnSecond()
     {
         long now = loop.Now.MonotonicMicros;
-        _transfer.Add(IsFetching
-            ? new TransferCounts(replica!.TransferPages, replica.TransferPagesLeft, replica.TransferPartsUnknown)
-            : null, now);
+        _transfer.Add(IsFetching ? new TransferCounts(replica!.TransferPages, replica.TransferWork) : null, now);
         NoteSaves(now);
     }
 

@@ -4,9 +4,8 @@ namespace BfsCore.Hosting.Replicas;
 
 /// <summary>The engine's counts of a running state transfer.</summary>
 /// <param name="Pages">Fetched so far.</param>
-/// <param name="PagesLeft">An estimate, which rises when the target moves.</param>
-/// <param name="PartsUnknown">Changes while the transfer compares digests.</param>
-internal readonly record struct TransferCounts(long Pages, long PagesLeft, long PartsUnknown);
+/// <param name="Work">Also grows while the transfer only compares or clears pages.</param>
+internal readonly record struct TransferCounts(long Pages, long Work);
 
 /// <summary>Measures a state transfer's rate, and the time since it advanced, from a sample each second.</summary>
 internal sealed class TransferMeter
@@ -34,7 +33,7 @@ internal sealed class TransferMeter
         }
         else
         {
-            if (now.Pages > last.Pages || now.PagesLeft < last.PagesLeft || now.PartsUnknown != last.PartsUnknown)
+            if (now.Work > last.Work)
             {
                 _advancedMicros = nowMicros;
             }

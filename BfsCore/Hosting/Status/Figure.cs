@@ -31,7 +31,7 @@ internal enum Figure : ushort
     ScrubPagesChecked = 7,
     ScrubPagesInPass = 8,
 
-    /// <summary>Since the current pass began; absent if none has.</summary>
+    /// <summary>Since the current pass began; absent if unknown.</summary>
     ScrubBeganAgoMicros = 9,
 
     /// <summary>Since the last complete pass began and ended; absent if there was none.</summary>

@@ -23,7 +23,8 @@ public sealed class BackgroundWorkTests
     {
         Fetch(10 * TerabytePages, Figures.Fetching(left, stalledSeconds * Second));
         ClusterStatus status = _cluster.Take();
-        Assert.Contains($"replica 3 is fetching checkpoint 896: {text}", StatusText.Summary(status));
+        Assert.Contains($"replica 3 is fetching checkpoint 896: {text}", StatusText.Summary(status),
+            StringComparison.Ordinal);
         Assert.Equal([$"replica 3 fetches state: {text}", "scrubbing: replica 0 at 40 %, 1 at 40 %, 2 at 40 %, "
             + "3 at 40 %"], ReplicaWork.Lines(status));
     }
@@ -39,6 +40,8 @@ public sealed class BackgroundWorkTests
         ClusterStatus status = _cluster.Take();
         Assert.Equal((tolerated, 1 - tolerated), (status.FaultsTolerated, status.Health));
         Assert.False(Watch().HasCaughtUp);
+        Assert.StartsWith(fails ? "replica 3: has failed to save" : "replica 3: has not saved", _watch.Text,
+            StringComparison.Ordinal);
     }
 
     [Fact]
@@ -55,7 +58,8 @@ public sealed class BackgroundWorkTests
         Assert.Equal("warning", Check(first.With(Figure.ScrubBeganAgoMicros, 9 * Figures.Day)).Level);
         Assert.Equal(("unknown", "not reported by replica 3"), Check(null));
         Assert.Equal(0, _cluster.Take().Health);
-        Assert.DoesNotContain("scrubbing\"}", ClusterMetrics.Write(new MonitoringSample(_cluster.Take())));
+        Assert.DoesNotContain("scrubbing\"}", ClusterMetrics.Write(new MonitoringSample(_cluster.Take())),
+            StringComparison.Ordinal);
 
         (string Level, string Cause) Check(ReplicaFigures? figures)
         {
@@ -73,7 +77,8 @@ public sealed class BackgroundWorkTests
         // It compares digests.
         Fetch(100, Figures.Fetching(900));
         Assert.Equal(0, Watch().Stalled.TotalHours);
-        Assert.StartsWith("replica 3: 400 KiB of about", _watch.Transfers);
+        Assert.StartsWith("replica 3: 400 KiB of about", _watch.Text,
+            StringComparison.Ordinal);
         // An earlier release.
         Fetch(200, null);
         Assert.Equal([0, 1, 2], [Watch().Stalled.TotalHours, Watch().Stalled.TotalHours, Watch().Stalled.TotalHours]);

@@ -53,16 +53,16 @@ public sealed class FiguresTests
     }
 
     [Fact]
-    public void The_meter_follows_the_recent_rate_and_tells_progress_from_a_growing_target()
+    public void The_meter_follows_the_recent_rate_and_counts_comparing_as_progress()
     {
         var meter = new TransferMeter();
         long now = 0;
-        var counts = new TransferCounts(Pages: 5_000_000_000, PagesLeft: 0, PartsUnknown: 0);
+        var counts = new TransferCounts(Pages: 5_000_000_000, Work: 0);
         Assert.Equal((null, null), After(1, c => c));
-        Assert.Equal((4096_000, 0), After(5, c => c with { Pages = c.Pages + 1000 }));
-        Assert.Equal((40_960, 0), After(30, c => c with { Pages = c.Pages + 10 }));
-        Assert.Equal((0, 30 * Second), After(30, c => c with { PagesLeft = c.PagesLeft + 1 }));
-        Assert.Equal((0, 0), After(1, c => c with { PartsUnknown = 1 }));
+        Assert.Equal((4096_000, 0), After(5, c => new(c.Pages + 1000, c.Work + 1000)));
+        Assert.Equal((40_960, 0), After(30, c => new(c.Pages + 10, c.Work + 10)));
+        Assert.Equal((0, 30 * Second), After(30, c => c));
+        Assert.Equal((0, 0), After(1, c => c with { Work = c.Work + 1 }));
         Assert.Equal((null, null), After(1, c => c with { Pages = 0 }));
 
         (long? Rate, long? Stalled) After(int seconds, Func<TransferCounts, TransferCounts> step)
