@@ -40,4 +40,7 @@ internal enum BenchmarkOptions
     RoundTrip = 128,
     Earlier = 256,
     Megabytes = 512,
+
+    /// <summary>The benchmark takes --names, --sparse-gigabytes and --sparse-blocks.</summary>
+    DriveSizes = 1024,
 }

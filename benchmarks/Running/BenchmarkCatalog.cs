@@ -85,6 +85,12 @@ internal static class BenchmarkCatalog
                 settings with { Systems = [SystemNames.Bfs, SystemNames.Local] }, results)]),
         new("snapshots", "What taking, reading, deleting and restoring snapshots costs; takes about five minutes",
             BenchmarkOptions.None, SnapshotBenchmark.Parts),
+        new("scale", "Rebuild, recovery, cold reads, fsck and large directories at two sizes, and a sizing table; "
+            + "needs 49 GiB of disk", BenchmarkOptions.Megabytes | BenchmarkOptions.DriveSizes, [ScaleBenchmark.Run])
+        {
+            Print = ScaleReport.Print,
+            PartNames = ScaleBenchmark.PartNames,
+        },
         new("protocols", "What fault tolerance costs: BFT beside a replicated register, Paxos, CASD and Zyzzyva",
             BenchmarkOptions.None, protocolParts) { Print = ProtocolReport.Print },
         new("crashes", "Three crash-only replicas against four Byzantine ones, with and without flushes",

@@ -7,9 +7,12 @@ namespace BfsBench;
 internal static class BenchmarkCommand
 {
     private const double MaxScale = 10;
+    private const int MaxCount = 10_000;
     private const int MaxClients = 200;
     private const int MaxRoundTripMillis = 100;
     private const int MaxMegabytes = 1 << 20;
+    private const int MaxNames = 100_000_000;
+    private const int MaxSparseGigabytes = 50_000;
 
     public static Command Create(Benchmark benchmark)
     {
@@ -49,9 +52,29 @@ internal static class BenchmarkCommand
             Description = $"Only these: {string.Join(", ", benchmark.PartNames)}",
             HelpName = "A,B,.."
         };
+        bool hasDriveSizes = benchmark.Asks.HasFlag(BenchmarkOptions.DriveSizes);
         Option<int?> megabytes = new("--megabytes")
         {
-            Description = "The size of large files, in MiB (default: each part's own)",
+            Description = hasDriveSizes
+                ? $"The data of the large drive, in MiB ({Default(size => ScaleSizes.For(size).Megabytes)})"
+                : "The size of large files, in MiB (default: each part's own)",
+            HelpName = "N"
+        };
+        Option<int?> names = new("--names")
+        {
+            Description = $"The names in the large directory ({Default(size => ScaleSizes.For(size).Names)})",
+            HelpName = "N"
+        };
+        Option<int?> sparse = new("--sparse-gigabytes")
+        {
+            Description = "What the sparse drive's tree spans, in GB "
+                + $"({Default(size => ScaleSizes.For(size).SparseGigabytes)})",
+            HelpName = "N"
+        };
+        Option<int?> blocks = new("--sparse-blocks")
+        {
+            Description = "The blocks with data in the sparse drive, at most one in each 256 KB "
+                + $"({Default(size => ScaleSizes.For(size).SparseBlocks)})",
             HelpName = "N"
         };
         Option<string?> attacks = new("--attacks")
@@ -96,6 +119,9 @@ internal static class BenchmarkCommand
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Scale), scale);
         AddIf(benchmark.PartNames.Count > 0, parts);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Megabytes), megabytes);
+        AddIf(hasDriveSizes, names);
+        AddIf(hasDriveSizes, sparse);
+        AddIf(hasDriveSizes, blocks);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.RoundTrip), roundTrip);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Earlier), earlier);
         command.SetAction(parsed =>
@@ -103,16 +129,20 @@ internal static class BenchmarkCommand
             var settings = new BenchmarkSettings
             {
                 Size = SizeOf(parsed.GetValue(quick), parsed.GetValue(thesis)),
-                Runs = AtLeastOne("--runs", parsed.GetValue(runs)),
+                Runs = InRange(runs.Name, parsed.GetValue(runs), 1, MaxCount),
                 // An option that the command lacks has no value.
                 Systems = Known(systems.Name, parsed.GetValue(systems), benchmark.Systems),
                 Parts = Known(parts.Name, parsed.GetValue(parts), benchmark.PartNames),
-                Megabytes = PossibleMegabytes(parsed.GetValue(megabytes)),
+                Megabytes = InRange(megabytes.Name, parsed.GetValue(megabytes), hasDriveSizes ? ScaleSizes.Factor : 1,
+                    MaxMegabytes),
+                Names = InRange(names.Name, parsed.GetValue(names), ScaleSizes.NamesFactor, MaxNames),
+                SparseGigabytes = InRange(sparse.Name, parsed.GetValue(sparse), 1, MaxSparseGigabytes),
+                SparseBlocks = InRange(blocks.Name, parsed.GetValue(blocks), 1, int.MaxValue),
                 Attacks = Known(attacks.Name, parsed.GetValue(attacks), Attack.All.Select(a => a.Name)),
                 Clients = ClientCounts(parsed.GetValue(clients)),
-                Copies = AtLeastOne("--copies", parsed.GetValue(copies)),
+                Copies = InRange(copies.Name, parsed.GetValue(copies), 1, MaxCount),
                 Scale = PossibleScale(parsed.GetValue(scale)),
-                RoundTripMillis = PossibleMillis(parsed.GetValue(roundTrip)),
+                RoundTripMillis = InRange(roundTrip.Name, parsed.GetValue(roundTrip), 0, MaxRoundTripMillis),
                 EarlierRoot = parsed.GetValue(earlier)?.FullName,
             };
             return BenchmarkRun.Run(benchmark, settings, parsed.GetValue(json)?.FullName,
@@ -138,15 +168,9 @@ internal static class BenchmarkCommand
         _ => BenchmarkSize.Usual,
     };
 
-    private static int? AtLeastOne(string option, int? value) => value is null or (>= 1 and <= 10_000) ? value
-        : throw new BenchException($"{option} must be from 1 to 10000, not {value}") { ExitCode = 2 };
-
-    private static int? PossibleMillis(int? value) => value is null or (>= 0 and <= MaxRoundTripMillis) ? value
-        : throw new BenchException($"--round-trip must be from 0 to {MaxRoundTripMillis}, not {value}")
-        { ExitCode = 2 };
-
-    private static int? PossibleMegabytes(int? value) => value is null or (>= 1 and <= MaxMegabytes) ? value
-        : throw new BenchException($"--megabytes must be from 1 to {MaxMegabytes}, not {value}") { ExitCode = 2 };
+    private static int? InRange(string option, int? value, int min, int max) => value < min || value > max
+        ? throw new BenchException($"{option} must be from {min} to {max}, not {value}") { ExitCode = 2 }
+        : value;
 
     private static int[]? ClientCounts(string? text) => text?.Split(',').Select(word =>
         int.TryParse(word, CultureInfo.InvariantCulture, out int count) && count is >= 1 and <= MaxClients ? count

@@ -32,6 +32,15 @@ internal sealed record BenchmarkSettings
     /// <summary>The size of a large file, in MiB; null for each part's own.</summary>
     public int? Megabytes { get; init; }
 
+    /// <summary>The names in a large directory; null for the benchmark's own number.</summary>
+    public int? Names { get; init; }
+
+    /// <summary>The size of a sparse drive, in GB; null for the benchmark's own.</summary>
+    public int? SparseGigabytes { get; init; }
+
+    /// <summary>The blocks with data in a sparse drive; null for the benchmark's own number.</summary>
+    public int? SparseBlocks { get; init; }
+
     /// <summary>The attacks to measure; null for all.</summary>
     public IReadOnlyList<string>? Attacks { get; init; }
 

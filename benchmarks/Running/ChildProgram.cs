@@ -28,8 +28,10 @@ internal static class ChildProgram
     }
 
     /// <summary>Runs a program and hands on its output as it comes.</summary>
+    /// <param name="onStarted">Gets its process id.</param>
     /// <returns>What went wrong, or null.</returns>
-    public static string? RunReading(ProcessStartInfo start, string? input, Action<string> onOutput)
+    public static string? RunReading(ProcessStartInfo start, string? input, Action<string> onOutput,
+        Action<int>? onStarted = null)
     {
         start.UseShellExecute = false;
         start.RedirectStandardInput = true;
@@ -38,6 +40,7 @@ internal static class ChildProgram
         using Process process = StartRemembered(start);
         try
         {
+            onStarted?.Invoke(process.Id);
             Task<string> error = process.StandardError.ReadToEndAsync();
             if (input is not null)
             {

@@ -14,14 +14,18 @@ internal static unsafe partial class Posix
     public const int Exclusive = 0x80;
     public const int Truncate = 0x200;
     public const int Append = 0x400;
+    public const int CloseOnExec = 0x80000;
 
     private const int Detach = 2;
     private const int KillSignal = 9;
+    private const int RandomOrder = 1;
     private const int DontNeed = 4;
     private const int ReadAndWrite = 3;
     private const int PrivateMemory = 0x22;
     private const int NoHugePages = 15;
     private const int StatBytes = 256;
+    private const int StatBlocksOffset = 64;
+    private const int StatBlockBytes = 512;
     private const int OwnProcess = 0;
     private const int ThreadClock = 3;
 
@@ -61,6 +65,16 @@ internal static unsafe partial class Posix
         Checked(lstat(path, attributes), "lstat", path);
     }
 
+    /// <summary>What a file takes on its disk; 0 if it is missing.</summary>
+    public static long AllocatedBytes(string path)
+    {
+        byte* attributes = stackalloc byte[StatBytes];
+        return lstat(path, attributes) == 0 ? *(long*)(attributes + StatBlocksOffset) * StatBlockBytes : 0;
+    }
+
+    /// <summary>Another descriptor for the same file, which child processes inherit.</summary>
+    public static int Duplicate(int file) => Checked(dup(file), "dup", "");
+
     public static void Sync(int file) => Checked(fsync(file), "fsync", "");
 
     /// <summary>Returns when all that any program wrote is on the disk.</summary>
@@ -70,6 +84,9 @@ internal static unsafe partial class Posix
     /// <param name="length">Bytes from <paramref name="offset"/>; 0: to the end.</param>
     public static void DropPages(int file, long offset, long length) =>
         _ = posix_fadvise(file, offset, length, DontNeed);
+
+    /// <summary>Turns off the kernel's readahead for a descriptor.</summary>
+    public static void ExpectRandomAccess(int file) => _ = posix_fadvise(file, 0, 0, RandomOrder);
 
     /// <summary>Maps anonymous memory with normal pages, which are faulted in on first touch.</summary>
     public static byte* MapMemory(nint bytes)
@@ -134,6 +151,9 @@ internal static unsafe partial class Posix
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int close(int file);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial int dup(int file);
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial nint read(int file, byte* buffer, nint count);

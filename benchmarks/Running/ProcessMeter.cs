@@ -33,6 +33,9 @@ internal sealed class ProcessMeter(IEnumerable<int> processes)
 
     public static bool IsReplica(string role) => role.StartsWith(Replica, StringComparison.Ordinal);
 
+    /// <summary>Whether a process serves a mount of BFS.</summary>
+    public static bool IsMount(int process) => Name([process]).Single().Role == Mount;
+
     /// <summary>A number from a file of lines like "name: 123 kB" in /proc.</summary>
     public static long Field(int process, string file, string name) => long.Parse(
         File.ReadLines($"/proc/{process}/{file}").First(line => line.StartsWith(name + ':', StringComparison.Ordinal))

@@ -3,9 +3,9 @@ using BfsCore.Hosting;
 namespace BfsBench;
 
 /// <summary>A client without a mount. Unlike a command, it starts no process for each request.</summary>
-internal sealed class DriveClient(BfsDrive drive) : FileCaller, IDisposable
+internal sealed class DriveClient(string home) : FileCaller, IDisposable
 {
-    private readonly ServiceClient _client = ServiceClient.ConnectAsync(drive.Home).GetAwaiter().GetResult();
+    private readonly ServiceClient _client = ServiceClient.ConnectAsync(home).GetAwaiter().GetResult();
 
     public void Dispose() => _client.DisposeAsync().AsTask().GetAwaiter().GetResult();
 

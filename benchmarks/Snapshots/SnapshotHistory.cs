@@ -97,7 +97,7 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
 
     private void TakeAll()
     {
-        using var client = new DriveClient(drive);
+        using var client = new DriveClient(drive.Home);
         FileHandle small = client.Lookup(FileHandle.Root, Small);
         FileHandle large = client.Lookup(client.Lookup(FileHandle.Root, Large), Large);
         FileHandle[] files = [.. Enumerable.Range(0, sizes.SmallFiles).Chunk(FilesPerDirectory).SelectMany(numbers =>

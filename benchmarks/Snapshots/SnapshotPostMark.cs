@@ -26,7 +26,7 @@ internal static class SnapshotPostMark
         }
         using BfsDrive drive = SnapshotBenchmark.NewDrive();
         string directory = Directory.CreateDirectory(Path.Combine(drive.Start(), "postmark")).FullName;
-        using var outside = new DriveClient(drive);
+        using var outside = new DriveClient(drive.Home);
         // The warm-up has snapshots too, so that .NET has compiled their code.
         Measure(Same, sizes.PostMark.Fraction(0.3));
         onDone("warmed up");

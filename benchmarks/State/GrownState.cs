@@ -3,6 +3,7 @@ using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
+using BfsCore.State;
 using BfsReplica.Snfsd;
 using ExecutionContext = BfsCore.ExecutionContext;
 
@@ -14,24 +15,38 @@ namespace BfsBench;
 /// </summary>
 internal static class GrownState
 {
-    private static readonly string[] Files = ["state.image", "state.journal", "state.meta"];
+    public static void Make(ClusterDirectory directory, ClusterConfig config, Growth content) =>
+        Make(directory, config, (filler, _) => content.Make(filler));
 
-    public static void Make(ClusterDirectory directory, ClusterConfig config, Growth content)
+    /// <summary>An empty drive with data in some free blocks, which gives it a large tree at little cost.</summary>
+    /// <param name="offsets">Of the blocks, from the start of the drive.</param>
+    public static void MakeSparse(ClusterDirectory directory, ClusterConfig config, IEnumerable<long> offsets) =>
+        Make(directory, config, (filler, region) =>
+        {
+            foreach (long offset in offsets)
+            {
+                filler.SaveIfDue();
+                region.Modify<long>(offset) = offset;
+            }
+        });
+
+    private static void Make(ClusterDirectory directory, ClusterConfig config, Action<Filler, StateRegion> fill)
     {
         string first = DirectoryOf(directory, 0);
         using (StateFile file = Open(directory, config, new ReplicaId(0)))
         {
             var service = new FileService(config);
-            service.Open(file.State.Window(Replica.StateBytes(config) - config.ServiceStateBytes,
-                config.ServiceStateBytes));
+            StateRegion region =
+                file.State.Window(Replica.StateBytes(config) - config.ServiceStateBytes, config.ServiceStateBytes);
+            service.Open(region);
             var filler = new Filler(service, file);
-            content.Make(filler);
+            fill(filler, region);
             filler.Save(cleanStop: true);
         }
         for (int id = 1; id < config.N; id++)
         {
             // Holes stay holes.
-            ChildProgram.Run("cp", [.. Files.Select(f => Path.Combine(first, f)), DirectoryOf(directory, id)]);
+            ChildProgram.Run("cp", [.. Directory.GetFiles(first, "state.*"), DirectoryOf(directory, id)]);
         }
     }
 
@@ -53,12 +68,17 @@ internal static class GrownState
             file.Save(file.State.LastCheckpoint, cleanStop);
         }
 
-        protected override int Execute(ReadOnlySpan<byte> operation, Span<byte> result, bool readOnly)
+        public void SaveIfDue()
         {
             if (file.UnsavedBytes > StateFile.LargeBytes)
             {
                 Save();
             }
+        }
+
+        protected override int Execute(ReadOnlySpan<byte> operation, Span<byte> result, bool readOnly)
+        {
+            SaveIfDue();
             return service.Execute(new ExecutionContext(new ClientId(Limits.FirstClientId), ++_time, readOnly),
                 operation, result);
         }

@@ -129,10 +129,14 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     /// <summary>Runs a bfs command for this drive, and returns its output.</summary>
     public string Bfs(params string[] arguments) => ChildProgram.Run(Command(arguments));
 
-    private ProcessStartInfo Command(params string[] arguments)
+    /// <summary>A bfs command for the cluster in a directory.</summary>
+    public static ProcessStartInfo CommandFor(string home, string program, string[] arguments)
     {
-        ProcessStartInfo start = ChildProgram.Detached("dotnet", [program ?? Project.BfsProgram, .. arguments]);
-        start.Environment["BFS_HOME"] = Home;
+        ProcessStartInfo start = ChildProgram.Detached("dotnet", [program, .. arguments]);
+        start.Environment["BFS_HOME"] = home;
         return start;
     }
+
+    private ProcessStartInfo Command(params string[] arguments) =>
+        CommandFor(Home, program ?? Project.BfsProgram, arguments);
 }

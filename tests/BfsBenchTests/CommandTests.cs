@@ -37,6 +37,7 @@ public sealed class CommandTests : IDisposable
     [InlineData("--runs must be from 1", "files", "--runs", "-1")]
     [InlineData("--parts: there is no 'idel'; there are writer, listed", "shared", "--parts", "idel")]
     [InlineData("--megabytes must be from 1", "files", "--megabytes", "0")]
+    [InlineData("choose smaller ones, or set TMPDIR", "scale", "--megabytes", "1048576")]
     [InlineData("--scale must be above 0", "postmark", "--scale", "0")]
     [InlineData("there is no 'NFS'; there are BFS, NO-REP", "andrew", "--systems", "local,NFS")]
     [InlineData("--json: cannot write /nowhere/x.json", "checkpoint", "--json", "/nowhere/x.json")]
@@ -139,6 +140,19 @@ public sealed class CommandTests : IDisposable
                 && f.GetProperty("system").GetString() == systems[^1]).GetProperty("value").GetDouble());
             Assert.Equal(total, phases, 6);
         }
+    }
+
+    /// <summary>The sparse drive is checked, recovered and rebuilt as the others are, and needs no filling.</summary>
+    [Fact]
+    [Trait("Category", "Mounted")]
+    [Trait("Category", "Long")]
+    public void Scale_rebuilds_a_replica_and_reports_what_it_fetched()
+    {
+        string json = Path.Combine(_root, "s.json");
+        string[] parts = TestSize.IsLong ? ["--megabytes", "100", "--names", "1000"] : ["--parts", "sparse"];
+        Bench(["scale", "--quick", "--sparse-gigabytes", "1", "--json", json, .. parts]).Succeeded();
+        Assert.Contains(Results.Read(json), figure =>
+            figure is { Benchmark: "scale-rebuild-fetched-over-data", System: "sparse 1 GB", Value: > 0.5 });
     }
 
     private static string CommandLine(string process)

@@ -5,12 +5,13 @@ using BfsBench;
 namespace BfsTests.Benchmarks;
 
 /// <summary>
-/// The tables of docs/reference/performance.md show what the commands above them have written to docs/figures.
+/// The tables of performance.md and scale.md show what the commands above them have written to docs/figures.
 /// </summary>
 public sealed partial class FigureTests
 {
     private static readonly string s_page =
-        File.ReadAllText(Path.Combine(Project.Root, "docs/reference/performance.md"));
+        File.ReadAllText(Path.Combine(Project.Root, "docs/reference/performance.md"))
+        + File.ReadAllText(Path.Combine(Project.Root, "docs/reference/scale.md"));
 
     [Fact]
     public void Each_table_shows_the_figures_of_the_command_before_it()

@@ -1,0 +1,85 @@
+using System.Diagnostics;
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.State;
+
+namespace BfsBench;
+
+/// <summary>
+/// One rebuild of a replica that has lost its disk: "bfs replica start --wait", which ends when the replica votes, is
+/// up to date, and has saved its state.
+/// </summary>
+internal sealed class Rebuild(ScaleDrive drive)
+{
+    /// <summary>A rebuild that fetches so many times the data, and some, counts as endless.</summary>
+    private const int MaxFetchFactor = 4;
+    private const long FetchAllowanceBytes = 256 << 20;
+
+    private readonly ProcessWatch _processes = new();
+    private readonly Stopwatch _watch = new();
+    private long _bytesOfKilled;
+    private long _bytesOfCurrent;
+    private int _pid;
+
+    /// <summary>What another replica's image takes on its disk.</summary>
+    public long DataBytes { get; } = drive.ImageBytes(ScaleDrive.Peer);
+
+    /// <summary>By all of the replica's processes.</summary>
+    public long FetchedBytes => _bytesOfKilled + _bytesOfCurrent;
+
+    public double Seconds => _watch.Elapsed.TotalSeconds;
+
+    public double PeakMegabytes => _processes.PeakMegabytes;
+
+    public int Kills { get; private set; }
+
+    /// <param name="kills">How often the replica is killed, at even steps of the fetched data.</param>
+    public void Run(int kills = 0)
+    {
+        _watch.Start();
+        while (!RunProcess(Kills < kills ? DataBytes * (Kills + 1) / (kills + 1) : long.MaxValue))
+        {
+            Posix.Kill(_pid);
+            Watchdog.Until("the killed replica's end", () => !Directory.Exists($"/proc/{_pid}"), () => 0);
+            Kills++;
+            _bytesOfKilled = FetchedBytes;
+            _bytesOfCurrent = 0;
+            _pid = 0;
+        }
+        _watch.Stop();
+    }
+
+    /// <returns>Whether the replica is rebuilt; otherwise it has fetched so much, and still runs.</returns>
+    private bool RunProcess(long untilBytes)
+    {
+        using var start =
+            new BackgroundProgram(drive.Command("replica", "start", $"{ScaleDrive.Subject}", "--wait", "10m"));
+        bool isRebuilt = false;
+        Watchdog.Until("MiB fetched or on the disk", () =>
+        {
+            isRebuilt = start.HasEnded();
+            Observe();
+            return isRebuilt || (_bytesOfCurrent > 0 && FetchedBytes >= untilBytes);
+        }, () => Math.Max(FetchedBytes, drive.ImageBytes(ScaleDrive.Subject)) >> 20);
+        return isRebuilt;
+    }
+
+    private void Observe()
+    {
+        MonitorAnswer? status = drive.Ask(ScaleDrive.Subject);
+        _pid = status?.Pid ?? _pid;
+        _processes.Sample(_pid);
+        if (status is not { } answer)
+        {
+            return;
+        }
+        // Transfers that have ended, and the one in progress.
+        long pages = answer.PagesFetched + answer.TransferPages;
+        _bytesOfCurrent = Math.Max(_bytesOfCurrent, pages * PagedState.PageBytes);
+        if (FetchedBytes > (MaxFetchFactor * DataBytes) + FetchAllowanceBytes)
+        {
+            throw new BenchException(
+                $"the rebuild has not ended after {Seconds:0} s and {FetchedBytes >> 20} MiB for {DataBytes >> 20}");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+namespace BfsBench;
+
+/// <summary>Calculates the costs of larger drives from those of the two measured sizes.</summary>
+internal static class Sizing
+{
+    public const string Prefix = "calculated-";
+
+    /// <summary>Peaks of memory that differ by less are equal but for the garbage collector.</summary>
+    private const double MemoryNoise = 1.2;
+
+    private const double SecondsPerHour = 3600;
+
+    private static readonly (string Label, double Bytes)[] s_drives =
+        [("100 GB", 1e11), ("1 TB", 1e12), ("10 TB", 1e13)];
+
+    private static readonly (string Name, string From)[] s_memories =
+        [("rebuild-memory", RebuildParts.Memory), ("fsck-memory", OfflineParts.FsckMemory)];
+
+    private static readonly (string Name, string From)[] s_times =
+        [("rebuild", RebuildParts.Time), ("scrub", RecoveryPart.Time), ("fsck", OfflineParts.FsckTime)];
+
+    /// <summary>Adds the figures for which both sizes were measured.</summary>
+    public static void Add(ScaleSizes sizes, Results results)
+    {
+        foreach ((string name, string from) in s_memories)
+        {
+            Point? sparse = Find(sizes.SparseLabel, sizes.SparseBytes, from);
+            AddRow(name, "MB", from, (small, large, bytes) => Memory(small, large, sparse, bytes));
+        }
+        foreach ((string name, string from) in s_times)
+        {
+            AddRow(name, "h", from, (small, large, bytes) => Time(small, large, bytes) / SecondsPerHour);
+        }
+
+        void AddRow(string name, string unit, string from, Func<Point, Point, double, double> calculate)
+        {
+            if (OfDrive(sizes.SmallMegabytes, from) is not { } small || OfDrive(sizes.Megabytes, from) is not { } large)
+            {
+                return;
+            }
+            foreach ((string label, double bytes) in s_drives)
+            {
+                results.Add(ScaleColumn.Prefix + Prefix + name, label, unit, calculate(small, large, bytes));
+            }
+        }
+
+        Point? OfDrive(int megabytes, string name) =>
+            Find(ScaleSizes.DriveLabel(megabytes), (long)megabytes << 20, name);
+
+        Point? Find(string label, long bytes, string name) =>
+            new ScaleColumn(results, label).Find(name) is { } value ? new Point(bytes, value) : null;
+    }
+
+    /// <summary>The line through both points; in proportion to the size if noise has hidden the growth.</summary>
+    private static double Time(Point small, Point large, double bytes) =>
+        large.Value > small.Value ? OnLine(small, large, bytes) : large.Value * bytes / large.Bytes;
+
+    /// <summary>The higher peak, plus any growth beyond noise that the large or the sparse drive shows.</summary>
+    private static double Memory(Point small, Point large, Point? sparse, double bytes)
+    {
+        double memory = Math.Max(small.Value, large.Value);
+        if (large.Value > MemoryNoise * small.Value)
+        {
+            memory = Math.Max(memory, OnLine(small, large, bytes));
+        }
+        if (sparse is { } tree && tree.Bytes > large.Bytes && tree.Value > MemoryNoise * large.Value)
+        {
+            memory = Math.Max(memory, OnLine(large, tree, bytes));
+        }
+        return memory;
+    }
+
+    private static double OnLine(Point a, Point b, double bytes)
+    {
+        (double intercept, double slope) = Statistics.Line([(a.Bytes, a.Value), (b.Bytes, b.Value)]);
+        return intercept + (slope * bytes);
+    }
+
+    private readonly record struct Point(double Bytes, double Value);
+}
