@@ -87,7 +87,7 @@ internal sealed class ReplicaComponents
 
         // Clients
         var ordered = new OrderedRequests(core, machine, leases, pending, Authenticator, relay, replies, Durable);
-        var reads = new ReadOnlyRequests(core, machine, leases, replies);
+        ReadOnlyRequests reads = Reads = new(core, machine, leases, replies, new ColdReads(core, pages));
         Router = new(core, machine, Authenticator, Agreement, ordered, reads, system);
         Leases = new(core, leases, Durable);
         Testifier = new(core, machine);
@@ -203,6 +203,7 @@ internal sealed class ReplicaComponents
     public MemberConfirmation Confirmation { get; }
     public RequestRouter Router { get; }
     public ClientLeases Leases { get; }
+    public ReadOnlyRequests Reads { get; }
     public Testifier Testifier { get; }
     public FetchAnswers FetchAnswers { get; }
     public StateFetch Fetch { get; }

@@ -14,6 +14,7 @@ internal sealed class ReplicaScheduler
         [
             new(parts.Keys.Tick, () => parts.Keys.DeadlineMicros),
             new(parts.Leases.Tick, () => parts.Leases.DeadlineMicros, Polls: true),
+            new(parts.Reads.Tick, () => parts.Reads.DeadlineMicros),
             new(parts.Recovery.Tick, () => parts.Recovery.DeadlineMicros),
             new(() => parts.Router.Submit(parts.Space.Tick()), () => parts.Space.DeadlineMicros),
             new(TickMembers, () => parts.MemberChanges.DeadlineMicros),

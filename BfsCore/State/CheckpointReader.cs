@@ -67,7 +67,8 @@ internal sealed unsafe class CheckpointReader(PageMemory memory, PartitionTree t
         }
         if (!isCleared && (verifier is null || verifier.IsVerified(page)))
         {
-            return PartitionTree.PageDigest(PageAt(checkpoints.Newest.Number, page)) == digest;
+            ReadOnlySpan<byte> copy = checkpoints.FindCopy(checkpoints.Newest.Number, page);
+            return PartitionTree.PageDigest(copy.IsEmpty ? memory.Page(page) : copy) == digest;
         }
         // The result is not recorded, because several threads may call this.
         Span<byte> content = stackalloc byte[PageBytes];
@@ -79,7 +80,6 @@ internal sealed unsafe class CheckpointReader(PageMemory memory, PartitionTree t
     {
         for (int i = 0; i < pages.Length; i++)
         {
-            memory.Image?.BeforeReading(pages[i]);
             verifier?.Verify(pages[i]);
             if (memory.HasDamageIn(pages[i], 1))
             {

@@ -14,14 +14,18 @@ internal unsafe interface IPageMemory : IDisposable
     bool ShowsFile(long page);
 
     /// <summary>
-    /// Reads pages from disk that were not modified since the start; thread-safe. Touching the memory of an unreadable
-    /// page would crash the process.
+    /// Reads pages from the file; thread-safe, and possible after the memory is released. Touching the memory of an
+    /// unreadable page would crash the process.
     /// </summary>
     /// <returns>Whether all of them could be read.</returns>
     bool TryRead(long firstPage, Span<byte> content);
 
-    /// <summary>A page is about to be read, perhaps as one of a sequence. Only a hint.</summary>
-    void BeforeReading(long page) { }
+    /// <summary>Which of at most 64 pages are in memory, one bit for each. It costs a system call.</summary>
+    ulong FindResident(long firstPage, int count) => ulong.MaxValue;
+
+    /// <summary>A family is about to be accessed, perhaps for the first time.</summary>
+    /// <inheritdoc cref="BeforeModifying"/>
+    void BeforeUsing(long firstPage, PageSet modified, PageSet saving) { }
 
     /// <summary>
     /// One bit for each of at most 64 pages whose memory is no longer the file's, whoever has written to it.
@@ -44,6 +48,15 @@ internal unsafe interface IDigestMemory : IDisposable
     /// Reads digests that were not modified since the start; throws <see cref="IOException"/> on a disk error.
     /// </summary>
     void Read(long offset, Span<byte> digests);
+
+    /// <summary>Whether the digest at an offset is in memory. It costs a system call.</summary>
+    bool IsResident(long offset) => true;
+
+    /// <summary>
+    /// Brings the digest at an offset into the page cache, and ignores errors; thread-safe, and possible after the
+    /// memory is released.
+    /// </summary>
+    void Prefetch(long offset) { }
 
     /// <summary>The digests on disk are damaged: returns the exception that ends the process.</summary>
     IOException Reject();

@@ -25,8 +25,8 @@ internal sealed unsafe class PageMemory : IDisposable
 
     public IPageMemory? Image { get; private set; }
 
-    /// <summary>Pages that are known not to match their digests, ascending.</summary>
-    public IReadOnlyCollection<long> Damaged => _damaged;
+    /// <summary>Pages known not to match their digests, ascending. A copy: reading one may find more.</summary>
+    public IReadOnlyCollection<long> Damaged => [.. _damaged];
 
     public bool IsDamaged => _damaged.Count > 0;
 

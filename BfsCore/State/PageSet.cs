@@ -11,7 +11,11 @@ internal sealed unsafe class PageSet : IDisposable
     private const int WordBits = 6;
     private const int LastBit = (1 << WordBits) - 1;
 
+    /// <summary>A set that becomes empty releases its memory if it has used more words than this since.</summary>
+    private const int MaxIdleWords = 4096;
+
     private SparseMemory _memory;
+    private long _wordsUsed;
     private ulong*[] _levels;
     private long[] _words;
 
@@ -52,6 +56,7 @@ internal sealed unsafe class PageSet : IDisposable
             {
                 return;
             }
+            _wordsUsed++;
             page >>= WordBits;
         }
     }
@@ -60,6 +65,11 @@ internal sealed unsafe class PageSet : IDisposable
     {
         if (!Contains(page))
         {
+            return;
+        }
+        if (Count == 1 && _wordsUsed > MaxIdleWords)
+        {
+            Clear();
             return;
         }
         Count--;
@@ -97,7 +107,7 @@ internal sealed unsafe class PageSet : IDisposable
         if (Count > 0)
         {
             _memory.Clear();
-            Count = 0;
+            (Count, _wordsUsed) = (0, 0);
         }
     }
 

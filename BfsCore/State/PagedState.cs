@@ -99,7 +99,10 @@ public sealed unsafe class PagedState : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal ReadOnlySpan<byte> Read(long offset, int length)
     {
-        _verifier?.PrepareAccess(offset, length);
+        if (_verifier?.IsPrepared(offset, length) == false)
+        {
+            Prepare(offset, length);
+        }
         return new ReadOnlySpan<byte>(_start + offset, length);
     }
 
@@ -113,9 +116,6 @@ public sealed unsafe class PagedState : IDisposable
         }
         return new Span<byte>(_start + offset, length);
     }
-
-    /// <inheritdoc cref="IPageMemory.BeforeReading"/>
-    internal void BeforeReading(long page) => _memory.Image?.BeforeReading(page);
 
     /// <summary>Overwrites the page at a page-aligned offset.</summary>
     internal void SetPage(long offset, ReadOnlySpan<byte> content)
@@ -157,6 +157,15 @@ public sealed unsafe class PagedState : IDisposable
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Prepare(long offset, int length)
+    {
+        long first = offset >> PageBits;
+        long count = ((offset + length - 1) >> PageBits) + 1 - first;
+        Loader?.BeforeAccess(first, count);
+        _verifier!.Prepare(first, count);
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
     private void RecordPages(long offset, int length)
     {
         BfsAssert.That(!_disposed && !ReadOnlyGuard);
@@ -164,7 +173,10 @@ public sealed unsafe class PagedState : IDisposable
         {
             return;
         }
-        _verifier?.PrepareAccess(offset, length);
+        if (_verifier?.IsPrepared(offset, length) == false)
+        {
+            Prepare(offset, length);
+        }
         long last = (offset + length - 1) >> PageBits;
         for (long page = offset >> PageBits; page <= last; page++)
         {
@@ -180,6 +192,31 @@ public sealed unsafe class PagedState : IDisposable
             _epoch.MarkWritable(page);
         }
     }
+
+    // Reading the image in the background.
+
+    /// <summary>Null without an image or readers: a page is then read when it is used.</summary>
+    internal PageLoader? Loader { get; private set; }
+
+    internal void UseReaders(IPageReaders readers) => Loader = new PageLoader(_memory, _verifier!, readers);
+
+    /// <summary>
+    /// Whether these pages of one family can be read now without waiting for the disk; they are then verified, or
+    /// marked damaged. Otherwise starts loading them, and the host ticks the engine when they have arrived.
+    /// </summary>
+    internal bool TryLoad(long firstPage, int count)
+    {
+        BfsAssert.That(count > 0 && firstPage + count <= Math.Min(PageCount, FamilyMask.EndOfFamily(firstPage)));
+        if (Loader is null)
+        {
+            _verifier?.Verify(firstPage, count);
+            return true;
+        }
+        return Loader.TryLoad(TreeLayout.ParentOf(firstPage), FamilyMask.Of(firstPage, count));
+    }
+
+    /// <inheritdoc cref="PageLoader.BeforeReading"/>
+    internal void BeforeReading(long page) => Loader?.BeforeReading(page);
 
     // Growing.
 
@@ -299,6 +336,7 @@ public sealed unsafe class PagedState : IDisposable
     public void RollbackTo(SeqNum n)
     {
         BfsAssert.That(!_disposed && !ReadOnlyGuard);
+        _verifier?.BeforeRollbackTo(n);
         _unsaved.CancelClearingSince(n);
         _checkpoints.RollbackTo(n);
     }
@@ -327,7 +365,11 @@ public sealed unsafe class PagedState : IDisposable
     internal void ClearStray(long page) => _unsaved.ClearStray(page);
 
     /// <inheritdoc cref="UnsavedPages.EndSave"/>
-    internal void EndSave(bool saved) => _unsaved.EndSave(saved);
+    internal void EndSave(bool saved)
+    {
+        _unsaved.EndSave(saved);
+        _verifier?.OnSaveEnded();
+    }
 
     /// <summary>Pins a checkpoint until <see cref="EndReading"/>, even if it is discarded.</summary>
     /// <param name="end">Called if it cannot be held any longer: must read the rest and end the reading.</param>

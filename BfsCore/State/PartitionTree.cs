@@ -53,6 +53,43 @@ internal sealed unsafe class PartitionTree : IDisposable
     /// <summary>The digest of an interior node, from the digests of its children as they are now.</summary>
     public Digest Compute(int level, long index) => Layout.NodeDigest(level, index, Family(level + 1, index));
 
+    /// <summary>Whether the digests of a family of pages can be read without waiting for the disk.</summary>
+    public bool HasInMemory(long family)
+    {
+        long leaves = OffsetAbove(family, PageLevel);
+        if (_stored is null || (_verified!.Contains(FamilyOf(leaves)) && _stored.IsResident(leaves)))
+        {
+            return true;
+        }
+        for (int level = 0; _stored.IsResident(OffsetAbove(family, level)); level++)
+        {
+            // Below a zero the file has a hole, which is in no cache and needs no disk.
+            if (level == PageLevel || this[level, IndexAbove(family, level)].IsZero)
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// <summary>Reads a family's digests, so that a bad sector is an error, and not a fault of the mapping.</summary>
+    public void ReadIntoMemory(long family)
+    {
+        Span<byte> digest = stackalloc byte[Digest.SizeBytes];
+        for (int level = 0; level < Levels; level++)
+        {
+            _stored!.Read(OffsetAbove(family, level), digest);
+        }
+    }
+
+    /// <summary>Brings a family's digests and their ancestors into the page cache, on any thread.</summary>
+    public Action PrefetcherOf(long family)
+    {
+        IDigestMemory stored = _stored!;
+        long[] offsets = [.. Enumerable.Range(0, Levels).Select(level => OffsetAbove(family, level))];
+        return () => Array.ForEach(offsets, stored.Prefetch);
+    }
+
     /// <summary>The next page from this one on whose digest is not zero, or -1. Skips blank partitions.</summary>
     public long NextNonZeroPage(long page)
     {
@@ -194,6 +231,12 @@ internal sealed unsafe class PartitionTree : IDisposable
         }
         return offset;
     }
+
+    /// <summary>The node at a level that covers a family's first page.</summary>
+    private long IndexAbove(long family, int level) =>
+        family << TreeLayout.FanoutBits >> ((PageLevel - level) * TreeLayout.FanoutBits);
+
+    private long OffsetAbove(long family, int level) => Layout.OffsetOf(level, IndexAbove(family, level));
 
     private static long FamilyOf(long offset) => offset / TreeLayout.FamilyBytes;
 

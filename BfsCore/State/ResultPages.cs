@@ -61,6 +61,25 @@ public sealed class ResultPages
 
     internal void Clear() => _count = 0;
 
+    /// <summary>Has the cold pages and digests loaded that <see cref="Complete"/> needs, all at once.</summary>
+    /// <returns>False if the read is to be set aside until they have arrived.</returns>
+    internal bool TryLoad(int resultBytes, bool whole)
+    {
+        if (_pages.Loader is not { } loader)
+        {
+            return true;
+        }
+        foreach ((int resultOffset, long page) in _references.AsSpan(0, _count))
+        {
+            if (page != Zeros)
+            {
+                bool isBlock = (resultBytes - resultOffset) % ContentDigest.BlockBytes == 0;
+                loader.Want(page, withContent: whole || !isBlock);
+            }
+        }
+        return loader.HasWanted();
+    }
+
     /// <summary>Copies the referenced pages into the result, as far as they are needed.</summary>
     /// <param name="whole">
     /// Copy all, because the result is sent; otherwise only those whose digests are unknown.

@@ -82,6 +82,13 @@ public sealed class StateRegion
         return _pages.TryGetDigest(page, out digest);
     }
 
+    /// <summary>Within <see cref="IService.Preload"/>: the page at this offset is likely to be needed.</summary>
+    internal void Preload(long offset)
+    {
+        BfsAssert.That(offset >= 0 && offset < SizeBytes);
+        _pages.Loader?.Want((_start + offset) / PagedState.PageBytes, withContent: true);
+    }
+
     /// <summary>A structure inside the region, to read.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ref readonly T Get<T>(long offset) where T : unmanaged =>

@@ -15,6 +15,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     private QuotaUsage _usage = null!;
     private RequestExecutor _requests = null!;
     private BackgroundWork _background = null!;
+    private Preloader _preloader = null!;
 
     internal Volume Volume { get; private set; } = null!;
     internal Directory Directories { get; private set; } = null!;
@@ -32,6 +33,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     public long? SpaceUsed => Volume.Space.UsedBytes;
 
     int IService.MaxOperationBytes => BulkLimits.MaxOperationBytes;
+
+    bool IService.ReadsAreRepeatable => true;
 
     /// <summary>Whether there is background work: deferred blocks to free, or files to charge to a new quota.</summary>
     public bool HasChores => _background.IsPending;
@@ -72,6 +75,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         Quotas = new QuotaTable(Volume);
         _usage = new QuotaUsage(Volume, Quotas);
         (_requests, _background) = Assemble(Volume, Directories);
+        var handles = new HandleResolver(Volume, new Reachability(Volume));
+        _preloader = new Preloader(Volume, new Footprint(Volume, Directories, handles));
     }
 
     /// <summary>Nothing is cached outside the region but its layout, which changes only with its size.</summary>
@@ -107,6 +112,20 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         }
         Volume.Touched = null;
         return length;
+    }
+
+    void IService.Preload(ReadOnlySpan<byte> operation, int version)
+    {
+        int before = Volume.Version;
+        try
+        {
+            (Volume.Version, Volume.Touched) = (version, null);
+            _preloader.Preload(operation);
+        }
+        finally
+        {
+            Volume.Version = before;
+        }
     }
 
     public int Refuse(ReadOnlySpan<byte> operation, Span<byte> result) => WriteStatus(Errno.EACCES, result);

@@ -11,12 +11,14 @@ namespace BfsCore.Hosting.Replicas;
 internal sealed class NoRepStorage : IDisposable
 {
     private readonly StateFile _file;
+    private readonly BackgroundReaders _readers;
     private readonly VoteLogFile? _votes;
 
     /// <param name="post">Runs an action on the server's thread, from any thread.</param>
     public NoRepStorage(StorageHost host, ClusterConfig config, ILogger logger, Action<Action> post)
     {
         _file = host.OpenState(config, logger, loggedPages: null);
+        Pages.UseReaders(_readers = new BackgroundReaders(host.System, post));
         try
         {
             if (!Pages.IsTrusted)
@@ -47,6 +49,7 @@ internal sealed class NoRepStorage : IDisposable
     public void OnSecond(long executed)
     {
         Saver.OnSecond();
+        Pages.Loader!.OnSecond();
         if (!_file.IsSaving && (Saver.Idle.IsTimeToSave(executed) || Saver.Space.IsSaveDue)
             && _votes is not { MayBegin: false })
         {
@@ -68,6 +71,7 @@ internal sealed class NoRepStorage : IDisposable
 
     public void Dispose()
     {
+        _readers.Dispose();
         Saver?.Abandon();
         _votes?.Dispose();
         _file.Dispose();

@@ -26,6 +26,10 @@ internal sealed class ReopenedService(IService inner) : IService
 
     int IService.MaxOperationBytes => inner.MaxOperationBytes;
 
+    bool IService.ReadsAreRepeatable => inner.ReadsAreRepeatable;
+
+    void IService.Preload(ReadOnlySpan<byte> operation, int version) => inner.Preload(operation, version);
+
     public bool HasChores => inner.HasChores;
 
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);

@@ -17,6 +17,7 @@ internal sealed class ReplicaStorage : IDisposable
     private const long LongLogBytes = 4 << 20;
 
     private readonly StateFile _file;
+    private readonly BackgroundReaders _readers;
     private VoteLogFile? _votes;
 
     /// <summary>Over <see cref="_votes"/>. Its syncs cover bulk data too.</summary>
@@ -36,10 +37,12 @@ internal sealed class ReplicaStorage : IDisposable
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
         (_recovers, _toleratesLiars, _logger) = (recovers, config.Tolerates == FaultModel.Byzantine, logger);
+        _readers = new BackgroundReaders(host.System, post);
         BulkReplay? replay = null;
         try
         {
             _file = host.OpenState(config, logger, image => (replay = OpenLog(image)).PagesAbove(image));
+            Pages.UseReaders(_readers);
             replay ??= OpenLog(_file.SavedCheckpoint);
             _log = new BulkLog(host.System, host.Directory, host.Bulk, _votes!, replay, _file, post);
             Saver = new StateSaver(host, config, _file, _votes, _log, logger, post) { Ended = OnSaveEnded };
@@ -194,6 +197,7 @@ internal sealed class ReplicaStorage : IDisposable
     public void OnSecond(Replica replica)
     {
         Saver.OnSecond();
+        Pages.Loader!.OnSecond();
         if (replica.ImageNeeded || IsImageBehind)
         {
             TrySaving(replica);
@@ -245,6 +249,7 @@ internal sealed class ReplicaStorage : IDisposable
     public void Dispose()
     {
         // Some are null if the constructor failed half way.
+        _readers.Dispose();
         Saver?.Abandon();
         _votes?.Dispose();
         _log?.Dispose();

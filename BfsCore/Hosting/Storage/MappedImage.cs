@@ -37,8 +37,8 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// <summary>In fresh memory, a chunk costs as much as faults on 1/n of its pages.</summary>
     private const int FreshChunkPart = 8;
 
-    /// <summary>The kernel reads at most a device's readahead size in one call, by default this much.</summary>
-    private const int PrefetchBytes = 128 << 10;
+    /// <summary>Page tables may map this many times the machine's memory, of which they then take 0.4%.</summary>
+    private const int MappedMemories = 2;
 
     private readonly LongFile _file;
     private readonly long _bytes;
@@ -46,7 +46,8 @@ internal sealed unsafe class MappedImage : IImageMemory
     private readonly long _chunks;
     private readonly byte* _reserved;
     private readonly SpareChunks _spares;
-    private readonly ImageReadahead _readahead;
+    private readonly UsedChunks _used;
+    private readonly byte[] _resident;
 
     // The chunks that have been modified, and those that are anonymous memory.
     private readonly PageSet _modified;
@@ -64,7 +65,8 @@ internal sealed unsafe class MappedImage : IImageMemory
     private byte[] _copies = [];
 
     /// <param name="chunkPages">A power of two.</param>
-    public MappedImage(LongFile file, long bytes, int chunkPages)
+    /// <param name="maxMappedBytes">How much of the image may have page tables, if not the default.</param>
+    public MappedImage(LongFile file, long bytes, int chunkPages, long? maxMappedBytes = null)
     {
         if (Environment.SystemPageSize > PageBytes)
         {
@@ -89,7 +91,9 @@ internal sealed unsafe class MappedImage : IImageMemory
         Memory = start;
         (_modified, _anonymous) = (new PageSet(_chunks), new PageSet(_chunks));
         _spares = new SpareChunks(ChunkBytes);
-        _readahead = new ImageReadahead(Prefetch);
+        _resident = new byte[Math.Max(chunkPages, TreeLayout.Fanout)];
+        maxMappedBytes ??= MappedMemories * GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        _used = new UsedChunks(_chunks, maxMappedBytes.Value / ChunkBytes);
     }
 
     private int ChunkBytes => _chunkPages * PageBytes;
@@ -98,13 +102,35 @@ internal sealed unsafe class MappedImage : IImageMemory
 
     /// <summary>
     /// Turns the kernel's readahead off: the first write to a hole would also read its neighbours' zeros, which doubles
-    /// the time to fill new pages. <see cref="BeforeReading"/> takes its place.
+    /// the time to fill new pages. <see cref="ImageReadahead"/> takes its place.
     /// </summary>
     public void ExpectRandomAccess() => _ = LibC.Advise(Memory, (nuint)_bytes, LibC.MadvRandom);
 
     public void ExpectHoleFrom(long page) => _firstHole = (page + _chunkPages - 1) / _chunkPages;
 
-    public void BeforeReading(long page) => _readahead.OnRead(page);
+    public ulong FindResident(long firstPage, int count)
+    {
+        if (LibC.FindResident(Memory + (firstPage * PageBytes), (nuint)(count * PageBytes), _resident) != 0)
+        {
+            return ulong.MaxValue;
+        }
+        ulong pages = 0;
+        for (int i = 0; i < count; i++)
+        {
+            pages |= (ulong)(_resident[i] & 1) << i;
+        }
+        return pages;
+    }
+
+    public void BeforeUsing(long firstPage, PageSet modified, PageSet saving)
+    {
+        long chunk = firstPage / _chunkPages;
+        if (chunk < _chunks && _used.NoteUsed(chunk))
+        {
+            Sweep(modified, saving);
+            _used.NoteUsed(chunk);
+        }
+    }
 
     public void BeforeModifying(long page, PageSet modified, PageSet saving)
     {
@@ -201,7 +227,8 @@ internal sealed unsafe class MappedImage : IImageMemory
             yield return _chunkPages;
         }
         _faults.Clear();
-        _unreadable.RemoveAll(page => saved.Contains(page) && !modified.Contains(page) && TryRemapPage(page));
+        _faults.TrimExcess();
+        _unreadable.RemoveAll(page => saved.Contains(page) && !modified.Contains(page) && TryMapFile(page, 1));
         long page = saved.Next(0);
         while (page >= 0)
         {
@@ -229,16 +256,45 @@ internal sealed unsafe class MappedImage : IImageMemory
             Memory = null;
             _modified.Dispose();
             _anonymous.Dispose();
+            _used.Dispose();
         }
     }
 
-    private void Prefetch(long firstPage)
+    /// <summary>Whether chunks have memory that a new mapping of the file would lose.</summary>
+    private bool HasPrivatePages(long firstChunk, long endChunk, PageSet modified, PageSet saving)
     {
-        long end = Math.Min(_bytes, (firstPage + ImageReadahead.WindowPages) * PageBytes);
-        for (long at = firstPage * PageBytes; at < end; at += PrefetchBytes)
+        (long first, long end) = (firstChunk * _chunkPages, endChunk * _chunkPages);
+        return IsInside(_anonymous.Next(firstChunk) * _chunkPages) || IsInside(modified.Next(first))
+            || IsInside(saving.Next(first)) || _unreadable.Exists(IsInside);
+
+        bool IsInside(long page) => page >= first && page < end;
+    }
+
+    private void Sweep(PageSet modified, PageSet saving) => _used.Sweep((first, end) =>
+        !HasPrivatePages(first, end, modified, saving) && TryMapFile(first * _chunkPages, (end - first) * _chunkPages));
+
+    /// <summary>Whether reading a chunk would wait for the disk.</summary>
+    private bool IsCold(long chunk)
+    {
+        long first = chunk * _chunkPages;
+        if (_file.SeekMayBlock == true
+            || LibC.FindResident(Memory + (first * PageBytes), (nuint)ChunkBytes, _resident) != 0)
         {
-            _ = LibC.Advise(Memory + at, (nuint)Math.Min(PrefetchBytes, end - at), LibC.MadvWillNeed);
+            return false;
         }
+        for (int start = 0, end; start < _chunkPages; start = end + 1)
+        {
+            end = start;
+            while (end < _chunkPages && (_resident[end] & 1) == 0)
+            {
+                end++;
+            }
+            if (end > start && !_file.IsHole((first + start) * PageBytes, (long)(end - start) * PageBytes))
+            {
+                return true;
+            }
+        }
+        return false;
     }
 
     private bool CountFault(long chunk)
@@ -252,12 +308,13 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// <summary>
     /// Copies a chunk. Unmodified pages are read from the file, which is faster than faulting them in.
     /// </summary>
-    /// <returns>False if the file cannot be read there.</returns>
+    /// <returns>False if the file cannot be read there, or only from the disk.</returns>
     private bool TryCopyChunk(long chunk, PageSet modified, PageSet saving, out Span<byte> copy)
     {
         copy = Copies(ChunkBytes);
-        if (!TryRead(chunk * _chunkPages, copy))
+        if (IsCold(chunk) || !TryRead(chunk * _chunkPages, copy))
         {
+            _faults.Remove(chunk);
             return false;
         }
         for (int i = 0; i < _chunkPages; i++)
@@ -297,12 +354,25 @@ internal sealed unsafe class MappedImage : IImageMemory
         if (count < MaxFaults && TryRemapChunk(first, count, modified))
         {
             _anonymous.Remove(chunk);
+            if (chunk > 0 && _anonymous.Contains(chunk - 1) && IsAnonymous(first + _chunkPages))
+            {
+                _used.NoteIsolated(chunk);
+            }
             Prefault(first, first + _chunkPages, page => modified.Contains(page) || isHole(page));
         }
     }
 
-    private bool TryRemapPage(long page) =>
-        _file.TryMap(Memory + (page * PageBytes), PageBytes, page * PageBytes);
+    private bool TryMapFile(long firstPage, long count)
+    {
+        byte* start = Memory + (firstPage * PageBytes);
+        if (!_file.TryMap(start, count * PageBytes, firstPage * PageBytes))
+        {
+            return false;
+        }
+        // Like its neighbours, so that the kernel merges the mappings.
+        _ = LibC.Advise(start, (nuint)(count * PageBytes), LibC.MadvRandom);
+        return true;
+    }
 
     /// <param name="count">The number of the chunk's dirty pages, whose content is preserved.</param>
     private bool TryRemapChunk(long first, int count, PageSet modified)
@@ -316,14 +386,12 @@ internal sealed unsafe class MappedImage : IImageMemory
             copies = copies[PageBytes..];
         }
         bool isPooled = _spares.TryKeep(start);
-        if (!_file.TryMap(start, ChunkBytes, first * PageBytes))
+        if (!TryMapFile(first, _chunkPages))
         {
             bool isBack = !isPooled || _spares.TryTake(start);
             BfsAssert.That(isBack);
             return false;
         }
-        // Like its neighbours, so that the kernel merges the mappings.
-        _ = LibC.Advise(start, (nuint)ChunkBytes, LibC.MadvRandom);
         copies = _copies;
         for (long page = NextIn(first); page >= 0; page = NextIn(page + 1))
         {

@@ -21,6 +21,20 @@ internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
         }
     }
 
+    public abstract bool IsResident(long offset);
+
+    public void Prefetch(long offset)
+    {
+        try
+        {
+            file.Read(offset, stackalloc byte[Digest.SizeBytes]);
+        }
+        catch (IOException)
+        {
+            // The replica's thread reads it again, and reports the error.
+        }
+    }
+
     public IOException Reject() => Reject("it is not what was saved");
 
     /// <summary>Like <see cref="IImageMemory.RemapToFile"/>, for the digests of the saved pages.</summary>

@@ -100,6 +100,21 @@ public interface IService
     internal int MaxOperationBytes => Limits.MaxOperationBytes;
 
     /// <summary>
+    /// Whether a read-only execution may be abandoned at any access to the region, by an exception, and repeated later.
+    /// The service must not catch it, nor leave a cache half updated.
+    /// </summary>
+    internal bool ReadsAreRepeatable => false;
+
+    /// <summary>
+    /// Reads, or passes to <see cref="StateRegion.Preload"/>, what an ordered operation is likely to need, so that the
+    /// disk reads it meanwhile. It may be abandoned like a read, and must leave no trace.
+    /// </summary>
+    /// <param name="version">See <see cref="ExecutionContext.Version"/>.</param>
+    internal void Preload(ReadOnlySpan<byte> operation, int version)
+    {
+    }
+
+    /// <summary>
     /// Whether background work, such as freeing space, is pending, judging by the state alone. While it is true and
     /// <see cref="SpaceUsed"/> is not null, the replicas periodically execute an empty operation of
     /// <see cref="ClientId"/> 0. It should take no longer than other operations; its result is discarded.

@@ -80,6 +80,7 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
         ClientPenalty penalty = authenticator.PenaltyOf(client);
         long orderableMicros = penalty.Delay(core.Config.IsSeparate(request.OperationBytes), core.NowMicros);
         relay.Offer(request, pending.Add(request, client, proven, penalty.Suspected, orderableMicros), retransmitted);
+        machine.Preload(request);
     }
 
     private void ReplyAgain(in Request request, int client)

@@ -6,10 +6,16 @@ namespace BfsCore.Replication;
 /// <summary>
 /// Executes read-only requests without ordering them (§5.1.3). If the last batch is tentative, so is the reply. A read
 /// waits for committed state if its client asks for that, having failed to collect equal replies; and also if the next
-/// batch has arrived, which other replicas may have executed.
+/// batch has arrived, which other replicas may have executed. A read that needs the disk is set aside, and later
+/// treated as if it had just arrived.
 /// </summary>
-internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, LeaseTable leases, ReplySender replies)
+internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, LeaseTable leases, ReplySender replies,
+    ColdReads cold)
 {
+    private Action<StoredRequest>? _repeat;
+
+    public long DeadlineMicros => cold.DeadlineMicros;
+
     /// <summary>The tentative batch is of the current view, and no later one is here.</summary>
     private bool IsLatestOfView => core.View.Accepts(machine.TentativeView)
         && core.Log.Find(machine.LastExecuted.Next) is not { HasPrePrepare: true };
@@ -38,7 +44,10 @@ internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, L
         }
         core.DeferredReads.Add(core.PlaceOf(client, request.Slot), core.Pool.Keep(request, client, authentic: true),
             machine.ReadsFrom);
+        cold.Cancel(request, client);
     }
+
+    public void Tick() => cold.Retry(_repeat ??= Repeat);
 
     /// <summary>A batch has committed, and the next has not been executed.</summary>
     public void ExecuteDeferred()
@@ -50,11 +59,19 @@ internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, L
         }
     }
 
+    private void Repeat(StoredRequest stored) =>
+        OnRequest(Request.Parse(stored.Message, core.Format), stored.ClientIndex);
+
     private void Execute(in Request request, int client)
     {
         try
         {
+            cold.BeginAttempt(request, client);
             Answer(request, client);
+        }
+        catch (ColdPageException)
+        {
+            cold.SetAside(request, client);
         }
         catch (DamagedStateException)
         {
@@ -73,6 +90,11 @@ internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, L
             return;
         }
         ReplyFlags form = replies.ChooseForm(request.Replier, length);
+        if (!machine.TryLoadResult(length, whole: form == ReplyFlags.None))
+        {
+            cold.SetAside(request, client);
+            return;
+        }
         ReadOnlySpan<byte> result =
             machine.CompleteRead(length, whole: form == ReplyFlags.None, core.Counters, out Digest digest);
         bool tentative = machine.IsTentative;

@@ -36,6 +36,9 @@ public sealed class ReplicaCounters
     public long RequestsExecuted { get; internal set; }
     public long ReadOnlyExecuted { get; internal set; }
 
+    /// <summary>How often a read-only request was set aside because it needed the disk.</summary>
+    internal long ReadsSetAside { get; set; }
+
     /// <summary>Read-only requests executed while the last batch was tentative.</summary>
     public long ReadTentatively { get; internal set; }
 

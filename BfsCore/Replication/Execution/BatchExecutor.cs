@@ -115,6 +115,14 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
 
     private void Execute(LogEntry entry, bool tentative)
     {
+        // The disk then serves the batch's requests in parallel, although they execute in turn.
+        for (int i = 0; i < entry.ItemCount && machine.Preloads; i++)
+        {
+            if (!core.IsReplica(entry.Items[i].ClientIndex))
+            {
+                machine.Preload(Request.Parse(entry.RequestOf(entry.Items[i]), core.Format));
+            }
+        }
         long timeNanos = machine.Begin(entry, tentative);
         try
         {

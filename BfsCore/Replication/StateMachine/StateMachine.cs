@@ -377,6 +377,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
 
     /// <summary>Executes a read-only request; <see cref="CompleteRead"/> gives its result.</summary>
     /// <returns>The length of the result.</returns>
+    /// <exception cref="ColdPageException">The loader's present attempt is given up.</exception>
     public int Read(in Request request)
     {
         pages.ReadOnlyGuard = true;
@@ -385,6 +386,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         (BatchTime time, int version) = (Replies.Time, (int)Replies.Version);
         try
         {
+            pages.Loader?.MayInterrupt = service.ReadsAreRepeatable;
             return IsRefused(rights, version) ? service.Refuse(request.Operation, _result) : service.Execute(
                 new ExecutionContext(request.Client, time.Logical, ReadOnly: true, _resultPages, leases.Parts)
                 {
@@ -398,7 +400,39 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         finally
         {
             pages.ReadOnlyGuard = false;
+            pages.Loader?.MayInterrupt = false;
         }
+    }
+
+    /// <inheritdoc cref="ResultPages.TryLoad"/>
+    public bool TryLoadResult(int length, bool whole) => _resultPages.TryLoad(length, whole);
+
+    /// <summary>Whether <see cref="Preload"/> does anything. It would only slow a state that is in memory.</summary>
+    public bool Preloads => pages.Loader is { IsCold: true } && IsReady;
+
+    /// <summary>Has the cold pages loaded that an ordered request is likely to need.</summary>
+    public void Preload(in Request request)
+    {
+        if (!Preloads)
+        {
+            return;
+        }
+        PageLoader loader = pages.Loader!;
+        loader.BeginAttempt(ColdPolicy.LoadAhead);
+        try
+        {
+            (pages.ReadOnlyGuard, loader.MayInterrupt) = (true, true);
+            service.Preload(request.Operation, (int)Replies.Version);
+        }
+        catch (Exception e) when (e is ColdPageException or DamagedStateException)
+        {
+            // The execution reads the rest.
+        }
+        finally
+        {
+            (pages.ReadOnlyGuard, loader.MayInterrupt) = (false, false);
+        }
+        _ = loader.HasWanted();
     }
 
     /// <param name="whole">The full result is sent, not just its digest, so its pages are copied.</param>

@@ -379,6 +379,9 @@ internal sealed class Volume
     /// <summary>Makes a data block a copy of <paramref name="content"/>.</summary>
     public void SetBlock(long number, ReadOnlySpan<byte> content) => _region.SetPage(Unshare(number), content);
 
+    /// <inheritdoc cref="StateRegion.Preload"/>
+    public void PreloadBlock(long number) => _region.Preload(OffsetOf(number));
+
     /// <summary>The page-aligned offset of a data block in the region.</summary>
     public long OffsetOf(long number)
     {

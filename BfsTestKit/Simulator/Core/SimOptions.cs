@@ -105,6 +105,9 @@ internal sealed record SimOptions
     /// <summary>The free space on the replicas' disks varies over time.</summary>
     public bool DisksFill { get; init; }
 
+    /// <summary>How often a replica finds that part of its image, or of its digests, has left the page cache.</summary>
+    public int EvictionsPerMille { get; init; }
+
     /// <summary>Replicas announce their protocol versions and upgrade.</summary>
     public bool TellVersions { get; init; }
 

@@ -18,6 +18,8 @@ internal sealed class KeyValueService : IService
 
     private StateRegion _state = null!;
 
+    bool IService.ReadsAreRepeatable => true;
+
     public void Open(StateRegion state) => _state = state;
 
     public void StateReplaced() { } // Nothing is kept outside the region.

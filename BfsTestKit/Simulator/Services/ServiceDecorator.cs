@@ -10,6 +10,12 @@ internal abstract class ServiceDecorator(IService inner) : IService
 
     int IService.MaxOperationBytes => inner.MaxOperationBytes;
 
+    bool IService.ReadsAreRepeatable => inner.ReadsAreRepeatable;
+
+    void IService.Preload(ReadOnlySpan<byte> operation, int version) => Preload(operation, version);
+
+    public virtual void Preload(ReadOnlySpan<byte> operation, int version) => inner.Preload(operation, version);
+
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public virtual void Open(StateRegion state) => inner.Open(state);

@@ -223,6 +223,7 @@ internal sealed class ReplicaDisk
         return _process = new SimProcess(_files, _events, _random.Fork(), _options.SlowestDiskMicros)
         {
             IsScheduled = isScheduled ?? (() => true),
+            EvictionsPerMille = _options.EvictionsPerMille,
         };
     }
 

@@ -32,9 +32,9 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
 
     public bool TryNextData(long from, out long start, out long end) => file.TryNextData(from, out start, out end);
 
-    public IImageMemory MapImage() => new Image(this, file);
+    public IImageMemory MapImage() => new Image(this, file, process);
 
-    public StoredDigests MapDigests() => new Digests(this, Load(file));
+    public StoredDigests MapDigests() => new Digests(this, Load(file), process);
 
     public void Dispose()
     {
@@ -59,7 +59,7 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
     private static Span<byte> PageOf(SparseMemory memory, long page) =>
         new(memory.Start + (page * PageBytes), PageBytes);
 
-    private sealed class Image(SimFileHandle handle, SimFile file) : IImageMemory
+    private sealed class Image(SimFileHandle handle, SimFile file, SimProcess process) : IImageMemory
     {
         /// <summary>As if pages were large, so that the replica runs between the steps of a small save too.</summary>
         private const int PageCost = 64;
@@ -70,6 +70,8 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
         public byte* Memory => _memory.Start;
 
         public bool ShowsFile(long page) => !_replaced.Contains(page);
+
+        public ulong FindResident(long firstPage, int count) => process.DrawResident();
 
         public bool TryRead(long firstPage, Span<byte> content)
         {
@@ -122,13 +124,16 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
     private sealed class Digests : StoredDigests
     {
         private readonly SparseMemory _memory;
+        private readonly SimProcess _process;
 
-        public Digests(ISparseFile file, SparseMemory memory)
+        public Digests(ISparseFile file, SparseMemory memory, SimProcess process)
             : base(file)
         {
-            _memory = memory;
+            (_memory, _process) = (memory, process);
             Memory = memory.Start;
         }
+
+        public override bool IsResident(long offset) => (_process.DrawResident() & 1) != 0;
 
         /// <summary>A real mapping also retains its private copies until there are many.</summary>
         public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, long pages) => [];

@@ -27,6 +27,9 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
     /// <summary>False once the process has been stopped, though <see cref="End"/> was not called yet.</summary>
     public Func<bool> IsScheduled { get; init; } = () => true;
 
+    /// <inheritdoc cref="SimOptions.EvictionsPerMille"/>
+    public int EvictionsPerMille { get; init; }
+
     public bool IsRunning => ChangesLeft is not < 0 && IsScheduled();
 
     public Guid BootId => disk.BootId;
@@ -34,6 +37,9 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
     public long NowMillis => events.NowMicros / 1000;
 
     public uint NextRandom() => (uint)random.NextUInt64();
+
+    /// <summary>Which of 64 pages are in the page cache. Even what was just read may be gone.</summary>
+    public ulong DrawResident() => random.PerMille(EvictionsPerMille) ? random.NextUInt64() : ulong.MaxValue;
 
     public bool Exists(string path) => disk.Find(Path.GetFileName(path)) is not null;
 

@@ -183,6 +183,7 @@ internal sealed class CombinedSimulation : ISimulation
             KeyRefreshMillis = _random.Choose(0, 1_000, 4_000),
             TellVersions = true,
             SyncVotes = _seed % 7 == 2,
+            EvictionsPerMille = _seed % 3 == 1 ? 500 : 0,
             HealMicros = micros,
         };
     }

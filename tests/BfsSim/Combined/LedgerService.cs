@@ -33,6 +33,9 @@ internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService
 
     public override bool IsReadOnly(ReadOnlySpan<byte> operation) => base.IsReadOnly(Unwrap(operation, out _));
 
+    public override void Preload(ReadOnlySpan<byte> operation, int version) =>
+        base.Preload(Unwrap(operation, out _), version);
+
     public override int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         operation = Unwrap(operation, out int number);

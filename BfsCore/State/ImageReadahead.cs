@@ -1,4 +1,4 @@
-namespace BfsCore.Hosting.Storage;
+namespace BfsCore.State;
 
 /// <summary>
 /// Detects sequential reads of the image, whose mapping has the kernel's readahead turned off. It counts the reads in
