@@ -12,6 +12,12 @@ internal sealed class PageAudit(PageMemory memory, PartitionTree tree, Checkpoin
 {
     private const int Fanout = TreeLayout.Fanout;
 
+    /// <summary>The most families that are searched at once, whatever the state's size: 1 GB.</summary>
+    private const int MaxFamilies = 4096;
+
+    /// <summary>Whether so much is in use that no step may visit all of it.</summary>
+    public bool IsLarge => Walk(NextUsedFamily).Count() == MaxFamilies;
+
     public TreeLayout Layout => tree.Layout;
 
     private int FamilyLevel => tree.PageLevel - 1;
@@ -58,6 +64,13 @@ internal sealed class PageAudit(PageMemory memory, PartitionTree tree, Checkpoin
         }
     }
 
+    /// <summary>
+    /// A bounded number of families for <see cref="CheckMemory"/>: those that were written, then the first in use.
+    /// Scrubbing reaches the others.
+    /// </summary>
+    public IEnumerable<long> FamiliesInMemory() => Walk(family => NextFamilyOf(unsaved.Dirty, family))
+        .Concat(Walk(family => NextFamilyOf(unsaved.Saving, family))).Concat(Walk(NextUsedFamily)).Distinct();
+
     /// <summary>Compares the used pages of a family that a restart would erase with their digests.</summary>
     /// <param name="onDamaged">Called with each page that differs.</param>
     /// <returns>How many were compared.</returns>
@@ -79,6 +92,17 @@ internal sealed class PageAudit(PageMemory memory, PartitionTree tree, Checkpoin
             }
         }
         return count;
+    }
+
+    private static long NextFamilyOf(PageSet pages, long family) => TreeLayout.ParentOf(pages.Next(family * Fanout));
+
+    /// <param name="next">The next family from one on, or -1.</param>
+    private static IEnumerable<long> Walk(Func<long, long> next)
+    {
+        for (long family = next(0), n = 0; family >= 0 && n < MaxFamilies; family = next(family + 1), n++)
+        {
+            yield return family;
+        }
     }
 
     private int BitsBelow(int level) => (FamilyLevel - level) * TreeLayout.FanoutBits;

@@ -494,7 +494,10 @@ public sealed unsafe class PagedState : IDisposable
     /// <returns>How many pages did not match their digests.</returns>
     public long RecomputeDigests() => _repair.RehashAll();
 
-    /// <summary>Distrusts an image that was just loaded, and gives it the lowest checkpoint number.</summary>
+    /// <inheritdoc cref="StateRepair.RehashMemory"/>
+    internal long RecomputeDigestsOfMemory() => _repair.RehashMemory(Audit);
+
+    /// <summary>Distrusts a state whose tree describes it, and gives it the lowest checkpoint number.</summary>
     internal void Distrust() => _repair.Distrust();
 
     /// <summary>Recomputes all digests, and gives the state the lowest checkpoint number.</summary>

@@ -86,6 +86,26 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         return damaged;
     }
 
+    /// <summary>
+    /// Like <see cref="RehashAll"/>, but reads no page of an image: those are verified at their first use.
+    /// </summary>
+    public long RehashMemory(PageAudit audit)
+    {
+        if (verifier is null)
+        {
+            return RehashAll();
+        }
+        DiscardOlderCheckpoints();
+        IsTrusted = false;
+        foreach (long family in audit.FamiliesInMemory())
+        {
+            audit.CheckMemory(family, memory.MarkDamaged);
+        }
+        long damaged = memory.Damaged.Count;
+        RehashDamaged();
+        return damaged;
+    }
+
     public void Rehash(long page)
     {
         DiscardOlderCheckpoints();

@@ -11,9 +11,6 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
     /// <summary>The most that the check before a restart hashes: 64 MB.</summary>
     private const int MaxCheckedPages = 16_384;
 
-    /// <summary>The most families in which it looks for pages that the replica itself has not written: 1 GB.</summary>
-    private const int MaxSearchedFamilies = 4096;
-
     /// <summary>Scrubbing finds an attack's damaged pages one by one, and they should become one record.</summary>
     private const int QuietSeconds = 5;
 
@@ -69,7 +66,7 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
     {
         var evidence = new PageEvidence(directory, "memory", logger);
         int count = 0;
-        foreach (long family in FamiliesToCheck().TakeWhile(_ => count < MaxCheckedPages))
+        foreach (long family in pages.Audit.FamiliesInMemory().TakeWhile(_ => count < MaxCheckedPages))
         {
             count += pages.Audit.CheckMemory(family,
                 page => evidence.Add(page, pages.PageAt(pages.LastCheckpoint, page)));
@@ -81,19 +78,5 @@ internal sealed class DamageWatch(PagedState pages, string directory, ILogger lo
                 evidence.Count, evidence.Path);
         }
         return (evidence, count);
-    }
-
-    private IEnumerable<long> FamiliesToCheck() =>
-        Walk(NextDirtyFamily).Concat(Walk(pages.Audit.NextUsedFamily)).Distinct();
-
-    private long NextDirtyFamily(long family) => TreeLayout.ParentOf(pages.Dirty.Next(family * TreeLayout.Fanout));
-
-    /// <param name="next">The next family from one on, or -1.</param>
-    private static IEnumerable<long> Walk(Func<long, long> next)
-    {
-        for (long family = next(0), n = 0; family >= 0 && n < MaxSearchedFamilies; family = next(family + 1), n++)
-        {
-            yield return family;
-        }
     }
 }

@@ -126,7 +126,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
         }
         else if (machine.Diverged && pages.IsTrusted)
         {
-            core.Counters.PagesDamaged += pages.RecomputeDigests();
+            core.Counters.PagesDamaged += pages.RecomputeDigestsOfMemory();
         }
     }
 

@@ -184,9 +184,10 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
                 machine.MarkDiverged();
             }
         }
-        else if (machine.Diverged && seq.Value == 0 && !pages.IsTrusted && !pages.IsPartial)
+        else if (machine.Diverged && seq.Value == 0 && !pages.IsTrusted && !pages.IsPartial && !pages.Audit.IsLarge)
         {
-            // The image is unusable, but the log has everything since the initial state, which is all zeros.
+            // The image is unusable, but the log has everything since the initial state, which is all zeros. No such
+            // log leads to a large image: that was being fetched, and most of it is right.
             pages.Blank();
             machine.BecomeWhole();
         }

@@ -219,7 +219,8 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         SeqNum readsFrom = ReadsFrom;
         MarkDiverged();
         RollBack(pages.CheckpointAt(0));
-        pages.DistrustAll();
+        pages.RecomputeDigestsOfMemory();
+        pages.Distrust();
         ReadsFrom = readsFrom;
         LastExecuted = LastCommitted = default;
         observer?.OnRolledBack(id, default);

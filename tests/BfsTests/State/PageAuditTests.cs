@@ -88,6 +88,16 @@ public sealed class PageAuditTests : IDisposable
         Assert.Equal([Page], damaged);
     }
 
+    [Fact]
+    public void After_a_divergence_damage_in_memory_is_found_without_hashing_the_image()
+    {
+        MemoryMarshal.GetReference(State.Read(Page * PageBytes, 1)) = 9;
+        (Digest root, long hashed) = (State.CheckpointDigest(State.LastCheckpoint), State.PagesHashed);
+        Assert.Equal(1, State.RecomputeDigestsOfMemory());
+        Assert.NotEqual(root, State.CheckpointDigest(State.LastCheckpoint));
+        Assert.Equal((false, hashed), (State.IsTrusted, State.PagesHashed));
+    }
+
     private void Save(int number)
     {
         State.Modify(Page * PageBytes, 1)[0] = (byte)number;

@@ -406,7 +406,7 @@ public sealed class StateFile : IDisposable
         _isUnknown = true;
         State.GiveUpDamaged();
         State.Distrust();
-        if (wasBlank)
+        if (wasBlank && !State.Audit.IsLarge)
         {
             State.Blank();
         }
