@@ -58,6 +58,11 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         }
         _waiting[fetch.Replica.Value].Enqueue(question);
         _waitingPages[fetch.Replica.Value] += question.Cost;
+        if (_waiting[fetch.Replica.Value].Count > 1 && Holds(question.Checkpoint))
+        {
+            // The disk reads for all that wait at once.
+            _ = TryLoad(question);
+        }
         Serve(fetch.Replica.Value);
     }
 
@@ -112,19 +117,18 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
     /// <returns>False if it has to wait; true if it was answered or dropped.</returns>
     private bool TryAnswer(in Question fetch)
     {
-        if (!machine.IsWhole || !pages.HasCheckpoint(fetch.Checkpoint) || fetch.Checkpoint > machine.LastCommitted)
+        if (!Holds(fetch.Checkpoint))
         {
             core.Inbox.Drop(DropReason.OutsideWaterMarks, fetch.Replica);
             return true;
         }
-        // The message counts levels from the checkpoint's root, which may lie below the local one.
-        int level = pages.SkipTransparent(fetch.Checkpoint, 0) + fetch.Level;
+        int level = LevelOf(fetch);
         if (!Exists(fetch, level))
         {
             core.Inbox.Drop(DropReason.Malformed, fetch.Replica);
             return true;
         }
-        if (!TrySpend(fetch))
+        if (!TryLoad(fetch) || !TrySpend(fetch))
         {
             return false;
         }
@@ -137,6 +141,28 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
             SendPages(fetch);
         }
         return true;
+    }
+
+    private bool Holds(SeqNum checkpoint) =>
+        machine.IsWhole && pages.HasCheckpoint(checkpoint) && checkpoint <= machine.LastCommitted;
+
+    /// <summary>The message counts levels from the checkpoint's root, which may lie below the local one.</summary>
+    private int LevelOf(in Question fetch) => pages.SkipTransparent(fetch.Checkpoint, 0) + fetch.Level;
+
+    /// <summary>
+    /// Whether a family's pages, or their digests, can be read without waiting for the disk; if not, they are being
+    /// loaded. The levels above take 1/64 of that, and are read at once.
+    /// </summary>
+    private bool TryLoad(in Question fetch)
+    {
+        if (LevelOf(fetch) != pages.Levels - 2 || fetch.Index >= pages.NodesAt(pages.Levels - 2))
+        {
+            return true;
+        }
+        ulong mask = fetch.Mask == 0 ? 1 : fetch.Mask;
+        long first = (fetch.Index * PagedState.Fanout) + BitOperations.TrailingZeroCount(mask);
+        long end = Math.Min((fetch.Index * PagedState.Fanout) + BitOperations.Log2(mask) + 1, pages.PageCount);
+        return first >= end || pages.TryLoad(first, (int)(end - first));
     }
 
     private bool TrySpend(in Question fetch)
