@@ -76,7 +76,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
     private (ulong From, ulong To) _cut;
     private long _nowMicros;
 
-    /// <summary>How many pages had been fetched when that number last changed, or at the start.</summary>
+    /// <summary>How much transfers had done when that last changed, or at the start.</summary>
     private (long Pages, long Micros) _fetched;
 
     /// <summary>The marker file of a restored state, while it exists.</summary>
@@ -412,7 +412,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
             _replica.TellVersion();
             _damage.OnSecond();
             _monitor?.OnSecond();
-            long fetched = _counters.PagesFetched + _replica.TransferPages;
+            long fetched = _counters.PagesFetched + _replica.TransferWork;
             if (fetched != _fetched.Pages)
             {
                 _fetched = (fetched, _nowMicros);

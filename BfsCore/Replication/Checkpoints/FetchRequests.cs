@@ -1,3 +1,4 @@
+using System.Numerics;
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
 using BfsCore.State;
@@ -13,7 +14,10 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
     /// <summary>The timeout of a FETCH; doubled at each retry.</summary>
     private const long FetchTimeoutMicros = 50_000;
 
-    /// <summary>On a slow link the timeout is this many transfer times of a large message, up to a bound.</summary>
+    /// <summary>
+    /// On a slow or long link the timeout is this many transfer times of a large message, or round trips, up to a
+    /// bound.
+    /// </summary>
     private const int TimeoutTransfers = 3;
     private const long MaxTimeoutMicros = 5_000_000;
 
@@ -32,15 +36,23 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
     /// <summary>After this many, possibly no replica has it any more.</summary>
     private const int HopelessTimeouts = 60;
 
+    /// <summary>A source with so many more timeouts than answers is presumed not to have the target.</summary>
+    private const int MaxMisses = 8;
+
     /// <summary>How much unused bandwidth a limited transfer may make up for.</summary>
     private const long BurstMicros = FetchTimeoutMicros;
 
     private readonly FetchSources _sources = new(core.N);
     private readonly long[] _answeredMicros = new long[core.N];
+    private readonly long[] _roundTripsMicros = new long[core.N];
+
+    /// <summary>For each source, the ticks in which a request timed out, less the requests that it answered.</summary>
+    private readonly int[] _misses = new int[core.N];
     private StateTransfer _transfer = null!;
     private (SeqNum Checkpoint, Digest Root) _target;
     private long _lastFetchedMicros;
     private long _timeoutMicros = FetchTimeoutMicros;
+    private bool _isLinkSlow;
 
     /// <summary>When the bandwidth limit admits the next request.</summary>
     private long _admittedMicros;
@@ -54,9 +66,9 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
     /// <summary>The other replicas that have announced the target, one bit each.</summary>
     public ulong Holders { get; private set; }
 
-    /// <summary>No valid answer has arrived for a while: the sources may have discarded the checkpoint.</summary>
+    /// <summary>Valid answers have stopped, or all but stopped: the sources may have discarded the target.</summary>
     public bool IsStalled =>
-        core.NowMicros >= DeadlineMicros && UnansweredMicros >= StalledTimeouts * _timeoutMicros;
+        core.NowMicros >= DeadlineMicros && (UnansweredMicros >= StalledTimeouts * _timeoutMicros || IsDeserted());
 
     /// <summary>No valid answer has arrived for so long that the previous state may be the only one left.</summary>
     public bool IsHopeless => UnansweredMicros >= HopelessTimeouts * _timeoutMicros;
@@ -83,6 +95,7 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
         {
             _target = (_transfer.Checkpoint, _transfer.Root);
             (Holders, _lastFetchedMicros) = (0, core.NowMicros);
+            Array.Clear(_misses);
         }
         FindHolders();
     }
@@ -94,14 +107,21 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
         {
             return;
         }
-        _timeoutMicros = core.Links is not { AnyIsReceiving: true } links ? FetchTimeoutMicros
-            : Math.Clamp(TimeoutTransfers * links.ExpectedTransferMicros, FetchTimeoutMicros, MaxTimeoutMicros);
+        AdaptTimeout();
+        ulong late = 0;
         for (int i = _transfer.Asked.Count - 1; i >= 0; i--)
         {
             if (core.NowMicros >= DeadlineOf(_transfer.Asked[i]))
             {
+                late |= 1UL << _transfer.Asked[i].Source.Value;
                 TimeOut(_transfer.Asked[i]);
             }
+        }
+        // One pause of a source makes a whole window late, and counts once.
+        for (; late != 0; late &= late - 1)
+        {
+            ref int misses = ref _misses[BitOperations.TrailingZeroCount(late)];
+            misses = Math.Min(misses + 1, MaxMisses);
         }
         DeadlineMicros = core.NowMicros + (FetchTimeoutMicros / 4);
     }
@@ -142,11 +162,48 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
             return;
         }
         _lastFetchedMicros = _answeredMicros[item.Source.Value] = core.NowMicros;
-        if (answer.Complete
-            && (_timeoutMicros == FetchTimeoutMicros || _sources.WindowOf(item.Source) < SlowWindowPages))
+        if (!answer.Complete)
+        {
+            return;
+        }
+        _misses[item.Source.Value] = Math.Max(0, _misses[item.Source.Value] - 1);
+        if (!_isLinkSlow || _sources.WindowOf(item.Source) < SlowWindowPages)
         {
             _sources.Answered(item.Source, fetched);
         }
+    }
+
+    /// <summary>Some holders no longer answer, and the others may be liars that answer just enough.</summary>
+    private bool IsDeserted()
+    {
+        ulong serving = Holders;
+        for (int i = 0; i < core.N; i++)
+        {
+            if (_misses[i] == MaxMisses)
+            {
+                serving &= ~(1UL << i);
+            }
+        }
+        return serving != Holders && BitOperations.PopCount(serving) < core.Quorums.Weak;
+    }
+
+    private void AdaptTimeout()
+    {
+        long transferMicros = core.Links is { AnyIsReceiving: true } links ? links.ExpectedTransferMicros : 0;
+        _isLinkSlow = TimeoutTransfers * transferMicros > FetchTimeoutMicros;
+        _timeoutMicros = Math.Clamp(TimeoutTransfers * Math.Max(transferMicros, RoundTripMicros()), FetchTimeoutMicros,
+            MaxTimeoutMicros);
+    }
+
+    /// <summary>A correct replica is at least so far away.</summary>
+    private long RoundTripMicros()
+    {
+        for (int i = 0; i < core.N; i++)
+        {
+            _roundTripsMicros[i] = i == core.Id.Value ? 0 : core.Ports.Network.RoundTripMicros(new ReplicaId(i));
+        }
+        Array.Sort(_roundTripsMicros);
+        return _roundTripsMicros[^core.Quorums.Blocking];
     }
 
     /// <summary>

@@ -163,6 +163,9 @@ internal sealed class InMemoryCluster : IDisposable
     /// <summary>Looks at each message (to, from, bytes); false drops it.</summary>
     public Func<int, int, byte[], bool> Filter { get; set; } = (_, _, _) => true;
 
+    /// <summary>What each node's network reports of all its links.</summary>
+    public Dictionary<int, long> RoundTripsMicros { get; } = [];
+
     public Instant Now => new(NowMicros, _start + (NowMicros * 1000));
 
     /// <summary>The version that each replica supports from its next start on.</summary>
@@ -305,6 +308,8 @@ internal sealed class InMemoryCluster : IDisposable
         public LinkState StateOf(ReplicaId replica) => cluster._links ?? default;
 
         public bool CarriesBulk => true;
+
+        public long RoundTripMicros(ReplicaId replica) => cluster.RoundTripsMicros.GetValueOrDefault(self);
 
         public long MicrosSinceDelivery(ReplicaId replica, int slot) => long.MaxValue;
 

@@ -65,6 +65,66 @@ public sealed class LargeTransferTests
         StateCheckingTests.AssertWhole(cluster, Late);
     }
 
+    [Fact]
+    public void A_far_replica_fetches_each_page_once()
+    {
+        const long RoundTripMicros = 200_000;
+        using InMemoryCluster cluster = Behind(batches: 20, out _);
+        cluster.RoundTripsMicros[Late] = RoundTripMicros;
+        var onTheWay = new Queue<(long DueMicros, int From, byte[] Bytes)>();
+        var arrived = new HashSet<byte[]>();
+        cluster.Filter = (to, from, message) =>
+        {
+            if (to != Late || arrived.Remove(message))
+            {
+                return true;
+            }
+            onTheWay.Enqueue((cluster.NowMicros + RoundTripMicros, from, message));
+            return false;
+        };
+        while (cluster.Replicas[Late].Counters.PagesFetched == 0 && cluster.NowMicros < 10_000_000)
+        {
+            while (onTheWay.TryPeek(out (long DueMicros, int From, byte[] Bytes) next)
+                && next.DueMicros <= cluster.NowMicros)
+            {
+                arrived.Add(onTheWay.Dequeue().Bytes);
+                cluster.Inject(Late, next.From, next.Bytes);
+            }
+            cluster.Pass(10_000);
+        }
+        StateCheckingTests.AssertWhole(cluster, Late);
+        Assert.InRange(cluster.Replicas.Sum(r => r.Counters.PagesSent), Pages, Pages + 10);
+    }
+
+    /// <summary>The correct replicas have discarded the target, and the liar keeps repeating one right page.</summary>
+    [Fact]
+    public void A_liar_cannot_hold_a_transfer_to_a_discarded_checkpoint()
+    {
+        using InMemoryCluster cluster = Behind(batches: 20, out _, megabytesPerSecond: 8);
+        Reconnect(cluster);
+        cluster.Pass(300_000);
+        SeqNum discarded = cluster.Replicas[Late].TransferTarget;
+        byte[] answer = new byte[Data.HeaderBytes + PagedState.PageBytes];
+        answer.AsSpan(Data.HeaderBytes).Fill(1);
+        cluster.Filter = (_, _, message) =>
+        {
+            if (!Fetch.TryParse(message, cluster.Config.N, out Fetch fetch) || fetch.Checkpoint != discarded
+                || fetch.Mask == 0)
+            {
+                return true;
+            }
+            Data.WriteHeader(answer, discarded, fetch.Index, FetchSources.Lowest(fetch.Mask, 1));
+            return false;
+        };
+        Repeat(cluster, FillingService.Range(0, 1, 1), 4);
+        for (int i = 0; i < 1000 && !cluster.Replicas[Late].StateIsWhole; i++)
+        {
+            cluster.Inject(Late, 2, answer);
+            cluster.Pass(10_000);
+        }
+        StateCheckingTests.AssertWhole(cluster, Late);
+    }
+
     /// <summary>The new data lies before the removed data, so an ascending walk alone would hold both.</summary>
     [Fact]
     public void Removed_data_is_freed_before_the_new_data_arrives()
