@@ -10,8 +10,9 @@ namespace BfsReplica.Offline;
 /// Holds all that grows with the drive: in memory up to a limit, and beyond it in a file that the kernel caches as far
 /// as it can. Its files have no names, so they vanish however this process ends. It is thread-safe.
 /// </summary>
-internal sealed unsafe class ScratchSpace(string directory, long memoryBytes = ScratchSpace.UsualMemoryBytes)
-    : IChunkPool, IDisposable
+/// <param name="maxMemoryBytes">The limit once the file cannot grow; null: half of the machine's memory.</param>
+internal sealed unsafe class ScratchSpace(string directory, long memoryBytes = ScratchSpace.UsualMemoryBytes,
+    long? maxMemoryBytes = null) : IChunkPool, IDisposable
 {
     private const long UsualMemoryBytes = 256 << 20;
     private const long MinExtentBytes = 1 << 20;
@@ -20,7 +21,9 @@ internal sealed unsafe class ScratchSpace(string directory, long memoryBytes = S
     private readonly Lock _lock = new();
     private readonly Stack<Chunk> _free = [];
     private readonly List<(nint Start, long Bytes)> _extents = [];
+    private readonly long _maxHeapLimit = maxMemoryBytes ?? (GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2);
     private SafeFileHandle? _file;
+    private long _heapLimit = memoryBytes;
     private long _heapBytes;
 
     public string Path => directory;
@@ -32,14 +35,14 @@ internal sealed unsafe class ScratchSpace(string directory, long memoryBytes = S
     {
         lock (_lock)
         {
-            if (_free.Count == 0 && _heapBytes < memoryBytes)
+            if (_free.Count == 0 && _heapBytes >= _heapLimit)
             {
-                _heapBytes += Chunk.SizeBytes;
-                return Chunk.InHeap();
+                MakeRoom();
             }
             if (_free.Count == 0)
             {
-                Extend();
+                _heapBytes += Chunk.SizeBytes;
+                return Chunk.InHeap();
             }
             Chunk chunk = _free.Pop();
             chunk.As<byte>().Clear();
@@ -68,6 +71,19 @@ internal sealed unsafe class ScratchSpace(string directory, long memoryBytes = S
         _extents.ForEach(extent => LibC.Unmap((void*)extent.Start, (nuint)extent.Bytes));
         _extents.Clear();
         _file?.Dispose();
+    }
+
+    /// <summary>A rescue may run on a machine whose disks are all full or read-only.</summary>
+    private void MakeRoom()
+    {
+        try
+        {
+            Extend();
+        }
+        catch (IOException) when (_heapLimit < _maxHeapLimit)
+        {
+            _heapLimit = _maxHeapLimit;
+        }
     }
 
     /// <summary>Allocates the blocks first: a write to a mapped hole on a full disk would kill the process.</summary>

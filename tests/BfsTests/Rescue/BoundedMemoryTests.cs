@@ -45,10 +45,18 @@ public sealed class BoundedMemoryTests : IDisposable
     public void Scratch_space_matters_only_beyond_the_memory_limit_and_its_lack_is_explained()
     {
         string notDirectory = Path.Combine(_drive.SaveAndStop(), "state.meta");
-        using ScratchSpace unused = new(notDirectory), needed = new(notDirectory, memoryBytes: 0);
+        using ScratchSpace unused = new(notDirectory), needed = new(notDirectory, memoryBytes: 0, maxMemoryBytes: 0);
         Assert.False(Inspection.Check(new OfflineOptions(_drive.Replica, unused), new Progress()).IsDamaged);
         Assert.EndsWith("name another directory with --scratch", Assert.Throws<OfflineException>(
             () => Inspection.Check(new OfflineOptions(_drive.Replica, needed), new Progress())).Message);
+    }
+
+    [Fact]
+    public void Without_scratch_space_a_rescue_uses_more_memory()
+    {
+        Files.NewFile(s_root, "file");
+        using var scratch = new ScratchSpace(Path.Combine(_drive.SaveAndStop(), "state.meta"), memoryBytes: 0);
+        Assert.Equal(new Rescued(_drive.Replica).Archive, new Rescued(_drive.Replica, scratch: scratch).Archive);
     }
 
     [Fact]

@@ -1,5 +1,7 @@
+using System.Security.Cryptography;
 using System.Text.Json;
 using BfsCore.FileProtocol;
+using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
@@ -52,6 +54,29 @@ public sealed class RebuildingTests : IDisposable
         _drive.Damage(_drive.Volume.InodeAt(1));
         Report report = Rescued.Check(_drive.Replica);
         Assert.Equal((true, true, 1), (report.IsRebuilding, report.IsDamaged, report.DamagedPageCount));
+    }
+
+    [Fact]
+    public void An_image_is_partial_even_if_only_the_journal_says_so()
+    {
+        const int formatAt = 8, checksumAt = 112;
+        const byte partialFormat = 3;
+        string metaPath = Path.Combine(_drive.Replica, "state.meta");
+        string journalPath = Path.Combine(_drive.Replica, "state.journal");
+        byte[] meta = File.ReadAllBytes(metaPath);
+        _drive.Files.Pages.Window(0, 1).Modify(0, 1)[0] = 1;
+        _drive.Save(ends: false);
+        _drive.Stop();
+        File.WriteAllBytes(metaPath, meta);
+        byte[] journal = File.ReadAllBytes(journalPath);
+        journal[formatAt] = partialFormat;
+        SHA256.HashData(journal.AsSpan(0, checksumAt)).CopyTo(journal, checksumAt);
+        File.WriteAllBytes(journalPath, journal);
+
+        Report report = Rescued.Check(_drive.Replica);
+        Assert.Equal((true, false), (report.IsRebuilding, report.IsDamaged));
+        Assert.Throws<OfflineException>(() => new Rescued(_drive.Replica));
+        Assert.True(new StateFiles(_drive.Replica).IsPartial);
     }
 
     private void MarkPartial(bool stops)
