@@ -5,7 +5,7 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Status;
 
-/// <summary>Waits for replicas for as long as they make progress, and shows their state transfers.</summary>
+/// <summary>Waits for replicas to catch up, and shows their state transfers.</summary>
 internal static class CatchUp
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
@@ -19,11 +19,15 @@ internal static class CatchUp
 
     private static bool IsInteractive => !Console.IsOutputRedirected && !Console.IsInputRedirected;
 
-    /// <param name="patience">How long they may make no progress.</param>
+    /// <param name="patience">How long they may take.</param>
+    /// <param name="countsProgress">
+    /// That time begins again whenever they advance. Only for this machine's replicas: a liar can claim it for ever.
+    /// </param>
     /// <returns>Null once they have caught up, or else an error message.</returns>
-    public static string? Await(ClusterConfig config, IReadOnlyList<int> replicas, TimeSpan patience)
+    public static string? Await(ClusterConfig config, IReadOnlyList<int> replicas, TimeSpan patience,
+        bool countsProgress)
     {
-        var watch = new CatchUpWatch(replicas, Stopwatch.GetElapsedTime(0));
+        var watch = new CatchUpWatch(replicas, Stopwatch.GetElapsedTime(0), countsProgress);
         StatusLine? line = null;
         try
         {
@@ -66,7 +70,7 @@ internal static class CatchUp
         int[] replicas = [.. started.Select(id => id.Value)];
         if (wait is { } patience && patience > TimeSpan.Zero)
         {
-            if (Await(config, replicas, patience) is { } problem)
+            if (Await(config, replicas, patience, countsProgress: true) is { } problem)
             {
                 throw new CommandException($"{problem}; see bfs status");
             }
@@ -101,7 +105,7 @@ internal static class CatchUp
         {
             return;
         }
-        if (Await(config, behind, FollowPatience) is { } problem)
+        if (Await(config, behind, FollowPatience, countsProgress: true) is { } problem)
         {
             Output.Warn($"{problem}; see bfs status");
             return;

@@ -8,7 +8,8 @@ namespace BfsClient.Commands.Status;
 /// start. Waiting for equal numbers would never end under load, as the answers are not simultaneous.
 /// </summary>
 /// <param name="began">On the clock of <see cref="Add"/>.</param>
-internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began)
+/// <param name="countsProgress">Otherwise <see cref="Stalled"/> is the whole time, whatever the replicas claim.</param>
+internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began, bool countsProgress)
 {
     private ClusterStatus? _last;
     private long? _target;
@@ -33,7 +34,7 @@ internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began)
         {
             _target ??= sample.CommittedByCorrect;
         }
-        if (replicas.Any(id => Advances(sample, id)))
+        if (countsProgress && replicas.Any(id => Advances(sample, id)))
         {
             (_advancedAt, HasAdvanced) = (now, true);
         }

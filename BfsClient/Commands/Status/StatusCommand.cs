@@ -21,7 +21,7 @@ internal static class StatusCommand
             Description = "Repeat every second until Ctrl-C; where the output is no terminal, as --json, a line each"
         };
         WaitOption wait = new("First wait until all replicas answer and have caught up, and show their state "
-            + "transfers; exit with 1 after so long without progress");
+            + "transfers; exit with 1 if that takes longer");
         Option<bool> check = new("--check")
         {
             Description = "For monitoring: one line, and the exit code 0 if all is well, 1 if the drive works but "
@@ -53,7 +53,8 @@ internal static class StatusCommand
                 return ClusterStatus.DoesNotWork;
             }
             if (parsed.GetValue(wait) is var limit && limit > TimeSpan.Zero
-                && CatchUp.Await(config, [.. Enumerable.Range(0, config.N)], limit) is { } problem)
+                && CatchUp.Await(config, [.. Enumerable.Range(0, config.N)], limit, countsProgress: false)
+                    is { } problem)
             {
                 Show(directory, config, parsed.GetValue(json));
                 throw new CommandException(problem);

@@ -12,7 +12,7 @@ public sealed class BackgroundWorkTests
     private const long TerabytePages = 1L << 28;
 
     private readonly ModelCluster _cluster = new();
-    private readonly CatchUpWatch _watch = new([0, 1, 2, 3], TimeSpan.Zero);
+    private readonly CatchUpWatch _watch = new([0, 1, 2, 3], TimeSpan.Zero, countsProgress: true);
     private TimeSpan _now;
 
     [Theory]
@@ -86,6 +86,15 @@ public sealed class BackgroundWorkTests
         Assert.Equal((0, false), (Watch().Stalled.TotalHours, _watch.HasCaughtUp));
         Replay(1000);
         Assert.True(Watch().HasCaughtUp);
+    }
+
+    [Fact]
+    public void Claims_of_progress_do_not_extend_a_fixed_wait()
+    {
+        Fetch(100, Figures.Fetching(900));
+        var watch = new CatchUpWatch([0, 1, 2, 3], TimeSpan.Zero, countsProgress: false);
+        watch.Add(_cluster.Sample(), TimeSpan.FromHours(1));
+        Assert.Equal((TimeSpan.FromHours(1), false), (watch.Stalled, watch.HasCaughtUp));
     }
 
     [Fact]
