@@ -346,7 +346,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: bfs, instance: a, check: scrubbing}
             exp_annotations:
-              summary: A scrubbing pass is overdue, so damage to unread data could go unnoticed.
+              summary: A scrubbing pass is overdue or in doubt, so damage to unread data could go unnoticed.
               remedy: Run bfs status --check, and test the disk of the replica that it names.
       - {alertname: BfsScrubbingOverdue, eval_time: 16m}
 

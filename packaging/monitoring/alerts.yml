@@ -144,7 +144,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A scrubbing pass is overdue, so damage to unread data could go unnoticed.
+          summary: A scrubbing pass is overdue or in doubt, so damage to unread data could go unnoticed.
           remedy: Run bfs status --check, and test the disk of the replica that it names.
 
       - alert: BfsPagesDamaged

@@ -28,6 +28,11 @@ internal static class ScrubCheck
                 case { LastBeganAgoMicros: { } began }:
                     windowMicros = Math.Max(windowMicros, began);
                     break;
+                case { BeganAgoMicros: null }:
+                    // Without a time it could never become overdue.
+                    found.Warn($"the record of the scrubbing of replica {id} is in doubt",
+                        $"on {status.Config.Replicas[id].Host}, read bfs recoveries, and run bfs recover {id}");
+                    break;
                 default:
                     unknown.Add((id, "no pass is complete yet on"));
                     break;

@@ -56,6 +56,8 @@ public sealed class BackgroundWorkTests
             Figures.Healthy.With(Figure.LastScrubBeganAgoMicros, null).With(Figure.LastScrubEndedAgoMicros, null);
         Assert.Equal(("unknown", "no pass is complete yet on replica 3"), Check(first));
         Assert.Equal("warning", Check(first.With(Figure.ScrubBeganAgoMicros, 9 * Figures.Day)).Level);
+        Assert.Equal(("warning", "the record of the scrubbing of replica 3 is in doubt"),
+            Check(first.With(Figure.ScrubBeganAgoMicros, null)));
         Assert.Equal(("unknown", "not reported by replica 3"), Check(null));
         Assert.Equal(0, _cluster.Take().Health);
         Assert.DoesNotContain("scrubbing\"}", ClusterMetrics.Write(new MonitoringSample(_cluster.Take())),
