@@ -259,10 +259,22 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
             {
                 report = answer.Recovery;
                 Note(answer);
+                if (answer.TransferTarget > 0 && await TransferAdvancesAsync(config).ConfigureAwait(false))
+                {
+                    _progress.Advance();
+                }
             }
             await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
         }
         return true;
+    }
+
+    /// <summary>A large transfer may compare or clear pages for a long time without fetching one.</summary>
+    private async Task<bool> TransferAdvancesAsync(ClusterConfig config)
+    {
+        ReplicaFigures? figures =
+            await FiguresProtocol.AskAsync(config.Replicas[id.Value], AnswerTimeout).ConfigureAwait(false);
+        return figures?[Figure.TransferStalledMicros] == 0;
     }
 
     /// <summary>Records the phases that the replica reports.</summary>
@@ -280,7 +292,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
         {
             Begin(phase);
         }
-        _progress.Note(answer.PagesFetched + answer.TransferPages);
+        _progress.Note(answer.PagesFetched);
         lock (_lock)
         {
             _record = _record with
@@ -304,7 +316,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
     private static TimeSpan GiveUpTime(ClusterConfig config) =>
         TimeSpan.FromSeconds((double)GiveUpAlarms * config.RecoveryAlarmSeconds);
 
-    /// <summary>Only fetching takes longer on a larger drive, so only fetched pages count as progress.</summary>
+    /// <summary>Only a state transfer takes longer on a larger drive, so only its work counts as progress.</summary>
     private void CheckProgress(ClusterConfig config)
     {
         TimeSpan stalled = _progress.Stalled;

@@ -87,7 +87,7 @@ public sealed record ControlLine
     [JsonInclude]
     internal long PagesFetched { get; init; }
 
-    /// <summary>For <see cref="Checking"/>: fetched by a repair in progress.</summary>
+    /// <summary>For <see cref="Checking"/>: fetched, compared or cleared by a repair in progress.</summary>
     [JsonInclude]
     internal long PagesInTransfer { get; init; }
 }

@@ -128,7 +128,7 @@ internal sealed class MonitorRequests(IControlChannel channel, EventLoop loop, R
         PagesChecked = pagesChecked,
         PagesInPass = scrubber!.Progress.PagesInPass,
         PagesFetched = replica!.Counters.PagesFetched,
-        PagesInTransfer = replica.TransferPages,
+        PagesInTransfer = replica.TransferWork,
     });
 
     private ControlLine Report(PageEvidence incident) => new()

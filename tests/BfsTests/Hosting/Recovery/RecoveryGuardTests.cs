@@ -261,10 +261,15 @@ public sealed class RecoveryGuardTests : IDisposable
 
     [Fact]
     [Trait("Category", "Slow")]
-    public async Task A_recovery_that_keeps_fetching_is_not_given_up_but_restarted_on_schedule()
+    public async Task A_recovery_whose_transfer_advances_is_not_given_up_but_restarted_on_schedule()
     {
         _config = _config with { RecoveryAlarmSeconds = 1 };
-        _answers[0] = _answers[0] with { Recovery = new RecoveryReport { Phase = RecoveryPhase.CheckAndFetch } };
+        // It only compares pages, and fetches none.
+        _answers[0] = _answers[0] with
+        {
+            Recovery = new RecoveryReport { Phase = RecoveryPhase.CheckAndFetch },
+            TransferTarget = SavedCheckpoint,
+        };
         await StartAsync();
         Task<RecoveryRecord> recovery = RecoverAsync(force: true);
         ClusterFixture.WaitFor(() => _replica.Stops > 1 || recovery.IsCompleted);
@@ -396,7 +401,8 @@ public sealed class RecoveryGuardTests : IDisposable
     private async Task AnswerAsync(int replica)
     {
         byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-        for (long pages = 0; ; pages++)
+        byte[] figures = new byte[FiguresProtocol.SizeBytes];
+        while (true)
         {
             UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
             if (MonitorProtocol.TryReadQuery(query.Buffer, out ulong nonce))
@@ -405,8 +411,14 @@ public sealed class RecoveryGuardTests : IDisposable
                 {
                     _queries[nonce] = true;
                 }
-                MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica] with { TransferPages = pages });
+                MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica]);
                 await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
+            }
+            else if (FiguresProtocol.TryReadQuery(query.Buffer, out nonce))
+            {
+                FiguresProtocol.WriteAnswer(figures, nonce, new ReplicaId(replica),
+                    new ReplicaFigures { [Figure.TransferStalledMicros] = 0 });
+                await _sockets[replica].SendAsync(figures, query.RemoteEndPoint).ConfigureAwait(false);
             }
         }
     }
