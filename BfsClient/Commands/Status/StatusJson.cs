@@ -25,7 +25,8 @@ internal static class StatusJson
         return new ClusterJson(config.N, config.F, config.Mode == ClusterMode.NoRep ? null : config.Tolerates.Name(),
             FaultModelText.Caveat(config), NameOf(config.Durability), status.View, status.Primary.Value,
             status.PrimaryAnswers, status.ViewChanging, status.Version, status.Health, status.FaultsTolerated,
-            [.. status.Checks.Select(check => new CheckJson(check.Name, check.LevelName, check.Cause, check.Remedy))],
+            [.. status.Checks.Select(check =>
+                new CheckJson(check.Name, NameOf(check.Level), check.Cause, check.Remedy, check.IsUnknown))],
             status.Usage is { } u ? new(u.SizeBytes, u.UsedBytes, u.AvailableBytes, u.Inodes, u.UsedInodes) : null,
             status.Misbehavior.ToJson(),
             new(Round(clocks.SpreadSeconds), Round(clocks.LocalAheadSeconds), Round(clocks.AgreedAheadSeconds)),

@@ -10,7 +10,7 @@ internal sealed record ClusterJson(int N, int F, string? Tolerates, string? Cave
     CheckJson[] Checks, UsageJson? Usage, ChargeJson[] Misbehavior, ClocksJson Clocks, int[] Alarms,
     ReplicaJson[] Replicas);
 
-internal sealed record CheckJson(string Name, string Level, string Cause, string? Remedy);
+internal sealed record CheckJson(string Name, string Level, string Cause, string? Remedy, bool Unknown);
 
 internal sealed record UsageJson(long SizeBytes, long UsedBytes, long AvailableBytes, long Inodes, long UsedInodes);
 

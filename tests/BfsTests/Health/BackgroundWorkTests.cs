@@ -60,6 +60,9 @@ public sealed class BackgroundWorkTests
             Check(first.With(Figure.ScrubBeganAgoMicros, null)));
         Assert.Equal(("unknown", "not reported by replica 3"), Check(null));
         Assert.Equal(0, _cluster.Take().Health);
+        // Scripts know three levels.
+        Assert.Matches("\"name\":\"scrubbing\",\"level\":\"ok\",[^}]*\"unknown\":true",
+            StatusJson.Write(_cluster.Take()));
         Assert.DoesNotContain("scrubbing\"}", ClusterMetrics.Write(new MonitoringSample(_cluster.Take())),
             StringComparison.Ordinal);
 
