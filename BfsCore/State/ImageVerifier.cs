@@ -81,9 +81,15 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
     /// <returns>False if not even its digests are in memory; all its pages then count as cold.</returns>
     public bool TryInspect(long family, out FamilyStatus status)
     {
-        bool hasDigests = HasDigests(family);
-        status = hasDigests ? Survey(family) : new FamilyStatus(PagesOf(family), PagesOf(family));
-        return hasDigests;
+        if (HasDigests(family))
+        {
+            status = Survey(family);
+            return true;
+        }
+        // Once a load has brought them back, nothing would show that they were evicted.
+        _verified.Remove(family, AbsentIn(family));
+        status = new FamilyStatus(PagesOf(family), PagesOf(family));
+        return false;
     }
 
     public PageLoad NewLoad(long family, ulong pages, bool withDigests) =>
@@ -180,7 +186,7 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
         long first = family * Fanout;
         ulong all = PagesOf(family);
         ulong verified = VerifiedIn(family) & all;
-        ulong absent = all & ~image.FindResident(first, (int)Math.Min(Fanout, memory.PageCount - first));
+        ulong absent = AbsentIn(family);
         if (_verified.AreReady(family, 0))
         {
             // A load counts for its whole period, so it ends a wait even where reading bypasses the page cache (ZFS).
@@ -272,6 +278,12 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
 
     private ulong VerifiedIn(long family) =>
         _verified.TryGet(family, out ulong pages) || family * Fanout < _zerosFrom ? pages : ulong.MaxValue;
+
+    private ulong AbsentIn(long family)
+    {
+        long first = family * Fanout;
+        return PagesOf(family) & ~memory.Image!.FindResident(first, (int)Math.Min(Fanout, memory.PageCount - first));
+    }
 
     private ulong PagesOf(long family) => FamilyMask.Of(0, memory.PageCount - (family * Fanout));
 }

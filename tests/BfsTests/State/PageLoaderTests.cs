@@ -81,6 +81,23 @@ public sealed partial class PageLoaderTests : IDisposable
     }
 
     [Fact]
+    public void A_page_that_was_evicted_with_its_digest_is_verified_again()
+    {
+        var digests = new SlowDigests(Pages);
+        using var image = new SlowImage(Pages, digests);
+        using PagedState state = image.State;
+        Fill(state);
+        image.Save();
+        image.EvictFrom(0);
+        digests.AreEvicted = true;
+        image.Flip(100);
+
+        Assert.False(state.TryLoad(100, 1));
+        image.EndLoads();
+        Assert.Equal([100], state.Damaged);
+    }
+
+    [Fact]
     public void A_load_marks_wrong_pages_and_does_not_read_a_bad_sector_again()
     {
         _image.Flip(3);

@@ -15,10 +15,10 @@ internal sealed unsafe class SlowImage : IPageMemory, IPageReaders
     private readonly byte[] _buffer = new byte[PageLoad.BufferBytes];
     private bool _isInBackground;
 
-    public SlowImage(long pages)
+    public SlowImage(long pages, IDigestMemory? digests = null)
     {
         _memory = new SparseMemory(pages * PageBytes);
-        State = new PagedState(new TreeLayout(pages), default, this, digests: null);
+        State = new PagedState(new TreeLayout(pages), default, this, digests);
         State.UseReaders(this);
     }
 
