@@ -120,6 +120,13 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
     /// <summary>The kernel may have evicted what was in memory so far.</summary>
     public void BeginPeriod() => _verified.BeginPeriod();
 
+    /// <summary>The file may have changed in the page cache, so each page is verified before its next use.</summary>
+    public void ForgetAll()
+    {
+        _verified.Clear();
+        _zerosFrom = long.MaxValue;
+    }
+
     public void OnSaveEnded() => _saves++;
 
     /// <summary>Pages that were cleared lazily since this checkpoint are about to show the image again.</summary>

@@ -87,7 +87,7 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
     }
 
     /// <summary>
-    /// Like <see cref="RehashAll"/>, but reads no page of an image: those are verified at their first use.
+    /// Like <see cref="RehashAll"/>, but reads no page of an image: those are verified again at their next use.
     /// </summary>
     public long RehashMemory(PageAudit audit)
     {
@@ -103,6 +103,7 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         }
         long damaged = memory.Damaged.Count;
         RehashDamaged();
+        verifier.ForgetAll();
         return damaged;
     }
 

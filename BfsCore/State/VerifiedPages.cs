@@ -50,6 +50,8 @@ internal sealed unsafe class VerifiedPages : IDisposable
         }
     }
 
+    public void Clear() => _memory.Clear();
+
     public void BeginPeriod() => _period += PeriodUnit;
 
     public void Dispose() => _memory.Dispose();

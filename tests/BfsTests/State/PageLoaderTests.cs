@@ -98,6 +98,15 @@ public sealed partial class PageLoaderTests : IDisposable
     }
 
     [Fact]
+    public void After_a_divergence_a_page_in_the_page_cache_is_verified_again()
+    {
+        Assert.Equal(1, At(100));
+        _image.Flip(100);
+        Assert.Equal(0, State.RecomputeDigestsOfMemory());
+        Assert.Throws<DamagedStateException>(() => At(100));
+    }
+
+    [Fact]
     public void A_load_marks_wrong_pages_and_does_not_read_a_bad_sector_again()
     {
         _image.Flip(3);
