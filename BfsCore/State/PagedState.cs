@@ -204,7 +204,8 @@ public sealed unsafe class PagedState : IDisposable
     /// Whether these pages of one family can be read now without waiting for the disk; they are then verified, or
     /// marked damaged. Otherwise starts loading them, and the host ticks the engine when they have arrived.
     /// </summary>
-    internal bool TryLoad(long firstPage, int count)
+    /// <param name="wanted">Leaves out the pages of the range whose bits in the family are not set.</param>
+    internal bool TryLoad(long firstPage, int count, ulong wanted = ulong.MaxValue)
     {
         BfsAssert.That(count > 0 && firstPage + count <= Math.Min(PageCount, FamilyMask.EndOfFamily(firstPage)));
         if (Loader is null)
@@ -212,7 +213,7 @@ public sealed unsafe class PagedState : IDisposable
             _verifier?.Verify(firstPage, count);
             return true;
         }
-        return Loader.TryLoad(TreeLayout.ParentOf(firstPage), FamilyMask.Of(firstPage, count));
+        return Loader.TryLoad(TreeLayout.ParentOf(firstPage), FamilyMask.Of(firstPage, count) & wanted);
     }
 
     /// <inheritdoc cref="PageLoader.BeforeReading"/>

@@ -162,7 +162,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         ulong mask = fetch.Mask == 0 ? 1 : fetch.Mask;
         long first = (fetch.Index * PagedState.Fanout) + BitOperations.TrailingZeroCount(mask);
         long end = Math.Min((fetch.Index * PagedState.Fanout) + BitOperations.Log2(mask) + 1, pages.PageCount);
-        return first >= end || pages.TryLoad(first, (int)(end - first));
+        return first >= end || pages.TryLoad(first, (int)(end - first), mask);
     }
 
     private bool TrySpend(in Question fetch)

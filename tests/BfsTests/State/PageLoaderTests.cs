@@ -107,6 +107,14 @@ public sealed partial class PageLoaderTests : IDisposable
     }
 
     [Fact]
+    public void A_load_leaves_out_the_pages_between_the_wanted_ones()
+    {
+        const ulong FirstAndLast = 1UL | (1UL << (Family - 1));
+        Assert.False(State.TryLoad(0, Family, FirstAndLast));
+        Assert.Equal(FirstAndLast, _image.Queued.Peek().Load.Pages);
+    }
+
+    [Fact]
     public void A_load_marks_wrong_pages_and_does_not_read_a_bad_sector_again()
     {
         _image.Flip(3);
