@@ -23,6 +23,11 @@ internal sealed class Preloader(Volume volume, Footprint footprint)
             }
             return;
         }
+        if (isInBatch && ReadRouter.IsReadOnly(op))
+        {
+            // Its execution is refused, and a batch of listings would cost 64 times what a request may.
+            return;
+        }
         List<uint> inodes = footprint.Of(op, reader);
         foreach (uint number in inodes)
         {
