@@ -283,8 +283,15 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
 
     private bool IsHole(long page) => !unsaved.IsCleared(page) && tree[tree.PageLevel, page].IsZero;
 
-    private ulong VerifiedIn(long family) =>
-        _verified.TryGet(family, out ulong pages) || family * Fanout < _zerosFrom ? pages : ulong.MaxValue;
+    private ulong VerifiedIn(long family)
+    {
+        if (_verified.TryGet(family, out ulong pages))
+        {
+            return pages;
+        }
+        bool isUntouchedHole = family * Fanout >= _zerosFrom && family > _verified.HighestDisplaced;
+        return isUntouchedHole ? ulong.MaxValue : 0;
+    }
 
     private ulong AbsentIn(long family)
     {

@@ -17,6 +17,9 @@ internal sealed unsafe class VerifiedPages : IDisposable
 
     public VerifiedPages() => _entries = (Entry*)_memory.Start;
 
+    /// <summary>No family above this one has lost its entry to another; -1 if none has.</summary>
+    public long HighestDisplaced { get; private set; } = -1;
+
     /// <param name="Key">The period in the upper half, and the family in the lower; zero if unused.</param>
     private readonly record struct Entry(long Key, ulong Pages);
 
@@ -38,8 +41,15 @@ internal sealed unsafe class VerifiedPages : IDisposable
     }
 
     /// <summary>Records the verified pages of a family, which are in memory now.</summary>
-    public void Set(long family, ulong pages) =>
-        _entries[family & (Capacity - 1)] = new Entry(_period + family, pages);
+    public void Set(long family, ulong pages)
+    {
+        ref Entry entry = ref _entries[family & (Capacity - 1)];
+        if (entry.Key != 0 && entry.Key % PeriodUnit != family)
+        {
+            HighestDisplaced = Math.Max(HighestDisplaced, entry.Key % PeriodUnit);
+        }
+        entry = new Entry(_period + family, pages);
+    }
 
     public void Remove(long family, ulong pages)
     {

@@ -165,6 +165,7 @@ public sealed partial class PageLoaderTests : IDisposable
         verified.Set(1 + VerifiedPages.Capacity, pages: 7);
         Assert.False(verified.AreReady(1, pages: 1) || verified.TryGet(1, out _));
         Assert.True(verified.AreReady(1 + VerifiedPages.Capacity, pages: 1));
+        Assert.Equal(1, verified.HighestDisplaced);
     }
 
     [Fact]
