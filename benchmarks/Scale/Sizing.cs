@@ -55,7 +55,10 @@ internal static class Sizing
     private static double Time(Point small, Point large, double bytes) =>
         large.Value > small.Value ? OnLine(small, large, bytes) : large.Value * bytes / large.Bytes;
 
-    /// <summary>The higher peak, plus any growth beyond noise that the large or the sparse drive shows.</summary>
+    /// <summary>
+    /// The highest peak, plus any growth beyond noise. The sparse drive shows no growth: its scattered blocks fill the
+    /// replica's bounded pool of 2 MB chunks at any size.
+    /// </summary>
     private static double Memory(Point small, Point large, Point? sparse, double bytes)
     {
         double memory = Math.Max(small.Value, large.Value);
@@ -63,11 +66,7 @@ internal static class Sizing
         {
             memory = Math.Max(memory, OnLine(small, large, bytes));
         }
-        if (sparse is { } tree && tree.Bytes > large.Bytes && tree.Value > MemoryNoise * large.Value)
-        {
-            memory = Math.Max(memory, OnLine(large, tree, bytes));
-        }
-        return memory;
+        return Math.Max(memory, sparse?.Value ?? 0);
     }
 
     private static double OnLine(Point a, Point b, double bytes)
