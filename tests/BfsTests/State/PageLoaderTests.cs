@@ -190,7 +190,7 @@ public sealed partial class PageLoaderTests : IDisposable
         using var readers = new BackgroundReaders(SystemStorage.Instance, posted.Add);
         file.State.UseReaders(readers);
 
-        while (Enumerable.Range(0, Pages / Family).Count(family => !file.State.TryLoad(family * Family, Family)) > 0)
+        while (Enumerable.Range(0, Pages / Family).Sum(i => file.State.TryLoad(i * Family, Family) ? 0 : 1) > 0)
         {
             Assert.True(posted.TryTake(out Action? ended, TimeSpan.FromMinutes(1)));
             ended();
