@@ -39,9 +39,11 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         }
         Fault[] faults = PossibleFaults(run);
         run.Say($"seed {options.Seed}; starting {options.Shape} and 3 mounts");
-        using var cluster = new Cluster(run, new Equipment(Disks: faults.Any(f => f is Fault.Power or Fault.Full),
+        bool hasDisks = faults.Any(f => f is Fault.Power or Fault.Full)
+            || (faults.Contains(Fault.Transfer) && options.Isolated && Disk.IsPossible(run));
+        using var cluster = new Cluster(run, new Equipment(Disks: hasDisks,
             Clocks: faults.Contains(Fault.Clock), IPv6: faults.Contains(Fault.Address),
-            Nat: faults.Contains(Fault.Nat), Lies: faults.Contains(Fault.Lie)));
+            Nat: faults.Contains(Fault.Nat), Lies: faults.Any(f => f is Fault.Lie or Fault.Transfer)));
         return new Soak(run, cluster, faults).Execute();
     }
 
@@ -114,6 +116,10 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         if (snapshots is not null)
         {
             yield return snapshots.Summary;
+        }
+        if (nemesis.TransferSummary is { } transfers)
+        {
+            yield return transfers;
         }
         if (nemesis.StallsMillis.Order().ToArray() is [_, ..] stalls)
         {

@@ -25,6 +25,9 @@ internal enum Fault
     Names,
     Restore,
     Wipe,
+
+    /// <summary>A large state transfer, and one interruption of it.</summary>
+    Transfer,
     Clock,
     Intruder,
     Lie,
@@ -95,13 +98,13 @@ internal static class FaultRules
 
     /// <summary>It cannot be injected after a fault that impairs a replica.</summary>
     public static bool NeedsAll(this Fault fault) => fault is Fault.Primary or Fault.Restore or Fault.Lie or Fault.Move
-        or Fault.Second or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Rescue;
+        or Fault.Second or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Rescue or Fault.Transfer;
 
     /// <summary>It has no targets: it leaves all replicas as it found them.</summary>
     public static bool HitsNoReplica(this Fault fault) => fault is Fault.Primary or Fault.Relay or Fault.Add
         or Fault.Revoke or Fault.Rotate or Fault.Set or Fault.Invite or Fault.Typo or Fault.Invalid or Fault.Keys
         or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Resize or Fault.Evict
-        || fault.UsesSnapshots();
+        or Fault.Transfer || fault.UsesSnapshots();
 
     /// <summary>Whether the two may be in one episode. BFS promises nothing with more than f faulty replicas.</summary>
     public static bool CombinesWith(this Fault one, Fault other) =>

@@ -16,8 +16,11 @@ internal sealed record ActiveFault(string Description, Action? Repair = null, Ac
 /// <summary>How each fault is made, and how an operator repairs it.</summary>
 internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapshots? snapshots)
 {
-    /// <summary>After checking cluster.json a monitor asks the other replicas, for up to a second.</summary>
-    private const int CheckToStopSeconds = 2;
+    /// <summary>
+    /// After checking cluster.json a monitor asks the other replicas, announces the recovery and asks again, for up to
+    /// a second each.
+    /// </summary>
+    private const int CheckToStopSeconds = 4;
 
     private readonly NetworkFaults _network = new(run, cluster, clients);
     private readonly Operations _operations = new(run, cluster, clients);
@@ -27,6 +30,10 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
     private readonly Inspections _inspections = new(run, cluster);
     private readonly SnapshotFaults? _snapshots = snapshots is null ? null : new(run, cluster, clients, snapshots);
     private readonly Reversion? _reversion = snapshots is null ? null : new(run, clients, snapshots);
+    private Transfers? _transfers;
+
+    /// <inheritdoc cref="Transfers.Summary"/>
+    public string? TransferSummary => _transfers?.Summary;
 
     /// <summary>Checks what outlasts episodes, while the cluster is healthy.</summary>
     public void Audit() => _snapshots?.Audit();
@@ -62,6 +69,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
             Fault.Names => LoseName(targets[0]),
             Fault.Restore => RestoreOldDirectory(targets[0]),
             Fault.Wipe => Wipe(targets[0]),
+            Fault.Transfer => (_transfers ??= new(run, cluster, clients, _operations)).Interrupt(variant),
             Fault.Clock => SetClocksAhead(targets, hours: 1 + (variant % 12)),
             Fault.Intruder => Intrude(targets[0], seed: variant),
             Fault.Lie => _liar.Lie(targets[0], variant),
@@ -138,18 +146,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
             clients.DeferSyncs(true);
             run.Sleep(1500);
         }
-        // Stopped first, so that no process sees its disk fail.
-        int[] pids = [.. targets.SelectMany(r => r.Machine.Processes)];
-        Array.ForEach(pids, pid => Posix.Signal(pid, Posix.Stop));
-        Array.ForEach(targets, r => r.CollectLog());
-        Array.ForEach(targets, r => r.Machine.Disk!.LosePower());
-        Run.InParallel(targets, replica =>
-        {
-            replica.Crash();
-            replica.Machine.Disk!.Restart();
-            replica.Machine.NewBoot();
-            replica.CollectLog();
-        });
+        Replica.CutPower(targets);
         clients.DeferSyncs(false);
         return Blocking(targets, $"cut the power of {Replica.Names(targets)}");
     }

@@ -22,6 +22,9 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
     /// <summary>For each primary that was killed, the longest fsync until all had caught up.</summary>
     public IReadOnlyList<int> StallsMillis => _stallsMillis;
 
+    /// <inheritdoc cref="Transfers.Summary"/>
+    public string? TransferSummary => _injector.TransferSummary;
+
     public void Play(Episode episode)
     {
         double began = run.History.Seconds;

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsCore.Hosting.Storage;
 using BfsSoak.Checking;
 
 namespace BfsSoak.Machines;
@@ -30,11 +31,35 @@ internal sealed class Replica(Run run, int id, Machine machine)
         new FileInfo(machine.PathOf($"{Directory}/recovery.pending")) is { Exists: true } mark
             ? mark.LastWriteTimeUtc : null;
 
+    public ImageState Image => ReadMeta() switch
+    {
+        null => ImageState.Unknown,
+        { IsPartial: true } => ImageState.Partial,
+        _ => ImageState.Whole,
+    };
+
     /// <summary>Its log as far as it was collected, including what its disk has lost since.</summary>
     public string Log => _log.ToString();
 
     public static string Names(Replica[] replicas) =>
         $"replica{(replicas.Length > 1 ? "s" : "")} {string.Join(", ", replicas.Select(r => r.Id))}";
+
+    /// <summary>Their machines boot again, and the replicas stay down.</summary>
+    public static void CutPower(Replica[] targets)
+    {
+        // Stopped first, so that no process sees its disk fail.
+        int[] pids = [.. targets.SelectMany(r => r.Machine.Processes)];
+        Array.ForEach(pids, pid => Posix.Signal(pid, Posix.Stop));
+        Array.ForEach(targets, r => r.CollectLog());
+        Array.ForEach(targets, r => r.Machine.Disk!.LosePower());
+        Run.InParallel(targets, replica =>
+        {
+            replica.Crash();
+            replica.Machine.Disk!.Restart();
+            replica.Machine.NewBoot();
+            replica.CollectLog();
+        });
+    }
 
     /// <summary>What the manual says for a machine behind NAT, before the first start.</summary>
     public void SetListenAddress()
@@ -109,4 +134,10 @@ internal sealed class Replica(Run run, int id, Machine machine)
     /// <summary>Directories in which a recovery has put its state aside.</summary>
     public string[] StateSetAside() => machine.PathOf($"{Directory}/evidence") is var evidence
         && System.IO.Directory.Exists(evidence) ? System.IO.Directory.GetDirectories(evidence, "state-*") : [];
+
+    private StateMeta? ReadMeta()
+    {
+        string path = machine.PathOf($"{Directory}/state.meta");
+        return File.Exists(path) ? StateMeta.Decode(File.ReadAllBytes(path)) : null;
+    }
 }
