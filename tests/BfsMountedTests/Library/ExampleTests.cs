@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using System.IO.Compression;
+using System.Text;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Storage;
 
 namespace BfsTests.Mounted.Library;
 
@@ -18,6 +20,8 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     private readonly Process?[] _replicas = new Process?[Replicas];
     private string _directory = "";
     private string _program = "";
+
+    private ClusterDirectory Cluster => new(Path.Combine(_directory, "cluster"));
 
     public void Dispose()
     {
@@ -55,9 +59,13 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     }
 
     [Fact]
-    public void A_store_keeps_values_by_name()
+    public async Task A_store_keeps_values_by_name_and_a_killed_rebuild_resumes()
     {
-        Start("KeyValueStore");
+        (_directory, _program) = library.Build("KeyValueStore");
+        // The limit leaves seconds in which to kill the replica.
+        ClusterConfig config = LocalCluster.Ensure(Cluster.Path) with { TransferMegabytesPerSecond = 3 };
+        ClusterFile.Write(Cluster.ClusterFile, config);
+        StartAll();
         Assert.Equal("unknown", Run("get", "colour"));
         Assert.Equal("done", Run("set", "colour", "grün"));
         Assert.Equal("done", Run("set", "animal", "newt"));
@@ -67,6 +75,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
         Assert.Equal("done", Run("remove", "animal"));
         Assert.Equal("colour", Run("list"));
         Assert.Equal("unknown command", Run("frob", "x"));
+        await AssertRebuildResumes(new ReplicaId(3));
     }
 
     [Fact]
@@ -100,6 +109,41 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
             .Replace("\"BfsCore\"", "\"BfsTestKit\"", StringComparison.Ordinal)
             .Replace("LocalCluster.Ensure(\"cluster\");", $"{Call}\nreturn;", StringComparison.Ordinal));
         Assert.Equal("", Run());
+    }
+
+    /// <summary>A replica of the store loses its disk, and is killed when it has fetched most of 30 MB.</summary>
+    private async Task AssertRebuildResumes(ReplicaId victim)
+    {
+        const int Values = 512, ValueBytes = 60_000, Pages = Values * ValueBytes / 4096;
+        const int PagesBeforeKill = 4500;
+        Kill(victim.Value);
+        Directory.Delete(Cluster.Replica(victim), recursive: true);
+        await using (ServiceClient client = await ServiceClient.ConnectAsync(Cluster.Path))
+        {
+            string value = new('x', ValueBytes);
+            for (int i = 0; i < Values; i++)
+            {
+                byte[] result = await client.InvokeAsync(Encoding.UTF8.GetBytes($"set\0{i}\0{value}"))
+                    .WaitAsync(Timeout);
+                Assert.Equal("done", Encoding.UTF8.GetString(result));
+            }
+        }
+        Start(victim.Value);
+        ClusterFixture.WaitFor(() => AskAll()[victim.Value] is { } answer
+            && answer.PagesFetched + answer.TransferPages >= PagesBeforeKill);
+        Kill(victim.Value);
+        Assert.True(IsPartial());
+
+        Start(victim.Value);
+        AwaitPart(victim.Value);
+        ClusterFixture.WaitFor(() => !IsPartial());
+        MonitorAnswer? rebuilt = null;
+        ClusterFixture.WaitFor(() => (rebuilt = AskAll()[victim.Value]) is not null);
+        // The kill loses at most two steps of 1024 pages, and the store's own pages are fewer than a step.
+        Assert.InRange(rebuilt!.Value.PagesFetched, 1, Pages - PagesBeforeKill + (3 * 1024));
+
+        bool IsPartial() =>
+            StateMeta.Decode(File.ReadAllBytes(Path.Combine(Cluster.Replica(victim), "state.meta")))!.Value.IsPartial;
     }
 
     private void Start(string example)
@@ -148,15 +192,17 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     /// <summary>Until a replica has executed what the others have.</summary>
     private void AwaitPart(int replica)
     {
-        ClusterConfig config = ClusterFile.Read(Path.Combine(_directory, "cluster", "cluster.json"));
         ClusterFixture.WaitFor(() =>
         {
-            MonitorAnswer?[] answers =
-                MonitorClient.AskAllAsync(config, TimeSpan.FromSeconds(1)).GetAwaiter().GetResult();
+            MonitorAnswer?[] answers = AskAll();
             return answers.All(answer => answer is { ViewChanging: false })
                 && answers[replica]!.Value.LastExecuted == answers.Max(answer => answer!.Value.LastExecuted);
         });
     }
+
+    private MonitorAnswer?[] AskAll() =>
+        MonitorClient.AskAllAsync(ClusterFile.Read(Cluster.ClusterFile), TimeSpan.FromSeconds(1))
+            .GetAwaiter().GetResult();
 
     private string Run(params string[] arguments) => End(Launch(arguments));
 
