@@ -115,7 +115,8 @@ internal static class CatchUp
 
     /// <summary>Also if it is far behind: a transfer begins only some moments after the start.</summary>
     private static bool MustFetch(ClusterStatus status, int id) =>
-        status.Answers[id] is MonitorAnswer answer && (answer.TransferTarget > 0 || status.IsBehind(answer));
+        status.Answers[id] is MonitorAnswer answer
+        && (answer.Activity == ReplicaActivity.Fetching || status.IsBehind(answer));
 
     private static void SayCaughtUp(int[] replicas) =>
         Output.Say($"{Findings.Replicas(replicas)} {(replicas.Length == 1 ? "has" : "have")} caught up");

@@ -166,6 +166,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         {
             _ when OtherReplicas.IsRecovering(answer) => $"recovering: {Phase(answer.Recovery.Phase)}",
             _ when this.IsRestored(answer.Id) => "behind: restored from an old copy",
+            ReplicaActivity.Fetching when answer.TransferTarget == 0 => "fetching: waits for a checkpoint",
             ReplicaActivity.Fetching => $"fetching checkpoint {answer.TransferTarget}"
                 + (this.TransferOf(answer.Id) is { } transfer ? $": {transfer.Text}" : ""),
             ReplicaActivity.Diverged => "diverged: repairs its state",

@@ -533,17 +533,18 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
     private MonitorAnswer Describe(Replica replica, in MonitorAnswer common)
     {
         ViewChangeSummary change = replica.LastViewChange;
+        bool isPartial = _saver.Pages.IsPartial;
         return common with
         {
-            Activity = ActivityOf(replica),
+            Activity = isPartial ? ReplicaActivity.Fetching : ActivityOf(replica),
             IsBlank = replica.IsBlank,
             HasNoHistory = !replica.HasHistory,
             IsPrimary = replica.IsPrimary,
             View = replica.View.Value,
             LastExecuted = replica.LastExecuted.Value,
             LastCommitted = replica.LastCommitted.Value,
-            StableCheckpoint = replica.StableCheckpoint.Value,
-            StableDigest = replica.StableDigest,
+            StableCheckpoint = isPartial ? 0 : replica.StableCheckpoint.Value,
+            StableDigest = isPartial ? default : replica.StableDigest,
             MissingPeers = MissingPeers(),
             TransferTarget = replica.TransferTarget.Value,
             TransferPages = replica.TransferPages,
