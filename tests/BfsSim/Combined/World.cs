@@ -204,7 +204,7 @@ internal sealed class World : IDisposable
             {
                 return false;
             }
-            SimulationException.Require(!HasTooManyEvents, "the run does not come to an end");
+            SimulationException.Require(!AreTooMany(Events.Happened, Tally), "the run does not come to an end");
             Hash.Add(Events.NowMicros);
             if (next.Action is { } action)
             {
@@ -220,8 +220,8 @@ internal sealed class World : IDisposable
 
     public void Dispose() => Array.ForEach(Machines, m => m.Node.Dispose());
 
-    private bool HasTooManyEvents => Events.Happened >= MaxEvents
-        && Events.Happened >= MaxEvents + (EventsPerDesertion * Tally["lies of Deserter"]);
+    public static bool AreTooMany(long events, Tally tally) =>
+        events >= MaxEvents && events >= MaxEvents + (EventsPerDesertion * tally["lies of Deserter"]);
 
     private void Deliver(int from, int to, byte[] message)
     {

@@ -31,15 +31,15 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Contains(results, result => result.Tally["losses reported to clients"] > 0);
     }
 
-    /// <summary>The liar says that it votes, so the replica waits 14 s before its cold restart.</summary>
+    /// <summary>A deserter sends 4 000 lies a second while a replica waits 14 s before its cold restart.</summary>
     [Fact]
-    [Trait("Category", "Slow")]
-    [Trait("Category", "Long")]
-    public void A_replica_that_lost_power_rejoins_while_a_liar_floods_the_others()
+    public void The_limit_on_events_leaves_out_a_deserters_flood()
     {
-        var result = (CombinedResult)Run(860181);
-        Assert.True(result.Occurred.Has(Feature.PartialPowerFailure));
-        Assert.InRange(result.Tally["lies of Deserter"], 50_000, long.MaxValue);
+        var tally = new Tally();
+        Assert.True(World.AreTooMany(3_000_000, tally));
+        tally.Add("lies of Deserter", 14 * 4_000);
+        Assert.False(World.AreTooMany(3_000_000, tally));
+        Assert.True(World.AreTooMany(5_000_000, tally));
     }
 
     /// <summary>These once needed a reboot of all. PowerFailureProgressTests has their events.</summary>
