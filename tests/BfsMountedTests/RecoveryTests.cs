@@ -137,7 +137,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         Cluster.Configure(config => config with { ScrubPagesPerSecond = 0 });
         Bfs("cluster", "start");
         string drive = Cluster.Mount();
-        Cluster.Work(drive, "yes needle | head -c 2000000 > file; sync .");
+        Cluster.Work(drive, "head -c 2000000 <(yes needle) > file; sync .");
         Cluster.PassCheckpoint(drive);
         Bfs("replica", "stop", "2");
         Cluster.Work(Cluster.Files.Replica(new ReplicaId(2)), """

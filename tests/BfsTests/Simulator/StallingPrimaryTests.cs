@@ -31,8 +31,8 @@ public sealed class StallingPrimaryTests(ITestOutputHelper output)
     /// <returns>The throughput that clients keep, per mille.</returns>
     private long Run(StallPlan plan)
     {
-        // With seed 1 this plan's calm seconds are an eighth slower than usual, and so no measure for the attack.
-        long seed = plan == StallPlan.All[6] ? 2 : 1;
+        // With seed 1 and batches of one request, the calm seconds are an eighth slower than usual: no baseline.
+        long seed = plan.Cover == Cover.FullBatches && plan != StallPlan.Worst ? 2 : 1;
         using Simulation simulation = SimProfiles.Simulate(seed, options => SimProfiles.Stalled(options, plan));
         Tally tally = simulation.Run().Tally;
         (long perMille, long millis) = (tally[ServiceLevelChecker.ThroughputName], tally[ServiceLevelChecker.WaitName]);
