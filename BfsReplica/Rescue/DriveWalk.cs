@@ -139,8 +139,10 @@ internal sealed class DriveWalk : IDisposable
         {
             _linked[number] = (_texts.Add(path), problems is null ? 0 : _texts.Add(Encoding.UTF8.GetBytes(problems)));
         }
-        Totals = new(Totals.Files + (isDirectory ? 0 : 1), Totals.Directories + (isDirectory ? 1 : 0),
-            Totals.Bytes + (entry.Inode.IsRegular ? (long)entry.Inode.Size : 0));
+        long bytes = entry.Inode.IsRegular ? (long)entry.Inode.Size : 0;
+        Totals = isDirectory
+            ? Totals with { Directories = Totals.Directories + 1 }
+            : Totals with { Files = Totals.Files + 1, Bytes = Totals.Bytes + bytes };
         return entry;
     }
 

@@ -101,8 +101,14 @@ internal sealed class InodeCounter(SnapshotTally tally, Volume view, Volume? oth
             }
             ReadOnlySpan<byte> leaf = view.Block(block);
             Require(Leaf.Count(leaf) > 0);
-            names += shared.Contains(PieceOfLeaf(view, block, previous))
-                ? Leaf.Count(leaf) : CountNames(leaf, previous == 0 ? null : LastKey(view.Block(previous)));
+            if (shared.Contains(PieceOfLeaf(view, block, previous)))
+            {
+                names += Leaf.Count(leaf);
+            }
+            else
+            {
+                names += CountNames(leaf, previous == 0 ? null : LastKey(view.Block(previous)));
+            }
             previous = block;
             return false;
         });
