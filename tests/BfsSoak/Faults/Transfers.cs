@@ -62,7 +62,8 @@ internal sealed class Transfers(Run run, Cluster cluster, Clients clients, Opera
         AwaitImage(victim, ImageState.Whole);
         fault.Finish?.Invoke();
         run.Await("all replicas after a transfer", cluster.CaughtUp());
-        clients.Founder(variant).Insist("transfer", "rm -f \"$0\"; sync .", Ballast);
+        // A sync of the mount point would also report what an earlier power failure has rolled back.
+        clients.Founder(variant).Insist("transfer", ": >\"$0\"; sync \"$0\"; rm \"$0\"", Ballast);
         clients.AwaitProgress("after a transfer");
 
         _transfers++;
