@@ -57,6 +57,9 @@ internal sealed class DentryCache(FileHandle directory)
     /// <summary>The key at which the search for inodes to request in a partial delegation continues.</summary>
     public ulong DelegationCursor { get; set; }
 
+    /// <summary>Null unless names were removed under a partial delegation while the directory was large.</summary>
+    public RemovalRun? Removals { get; set; }
+
     /// <summary>The dentries were prefetched, and no program has listed them since.</summary>
     public bool WasPrefetched { get; set; }
 

@@ -151,6 +151,7 @@ internal sealed class Delegation
     /// <returns>Set when the removal should go on; null if that is now.</returns>
     public Latch? RequestForRemoval(RemoveMutation removal, FileHandle file)
     {
+        Extent.Wanted.NoteRemoval(removal, file);
         if (Extent.Covers(file))
         {
             return null;

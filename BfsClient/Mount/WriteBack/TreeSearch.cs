@@ -7,7 +7,7 @@ namespace BfsClient.Mount.WriteBack;
 /// <summary>
 /// Finds the cached inodes of a tree that are not held, depth first, as programs walk it. Each search takes a bounded
 /// number of steps, and continues at the last miss or where the last search stopped. So it also follows a program that
-/// takes a large directory in another order, as rm does.
+/// takes a large directory in another order.
 /// </summary>
 internal sealed class TreeSearch(InodeTable inodes, HeldInodes held)
 {

@@ -42,6 +42,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private readonly Dictionary<FileHandle, Demand> _demands = [];
     private readonly List<FileHandle> _singles = [];
     private readonly TreeSearch _search = new(inodes, held);
+    private readonly InodeOrderSearch _inodeOrder = new(inodes, held);
 
     // The directory that contains the last misses on existing files, and whether they span its subdirectories.
     private FileHandle _tree;
@@ -75,6 +76,10 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private long NewlyListed => inodes.Listed - _searchedListed;
 
     public void NoteMutation() => _credit = Math.Min(inodes.MaxInodes, _credit + CreditPerMutation);
+
+    /// <param name="file">What the removal's name leads to.</param>
+    public void NoteRemoval(RemoveMutation removal, FileHandle file) =>
+        _inodeOrder.NoteRemoval(removal.File, NameHash.KeyOf(removal.Name), file);
 
     /// <summary>Counts a miss before it happens, if that makes the tree wanted.</summary>
     /// <param name="file">What the removal's name leads to; it is not held.</param>
@@ -137,7 +142,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
             return wanted;
         }
         // The files of a contended directory would only be recalled.
-        bool isExhausted = DemandOf(_tree).IsRefused || _credit <= 0 || _search.AddTo(wanted, _tree, _isDeep);
+        bool isExhausted = DemandOf(_tree).IsRefused || _credit <= 0 || AddFromTree(wanted);
         if (!isExhausted)
         {
             _credit -= Math.Max(MinSearchCost, wanted.Count);
@@ -152,6 +157,10 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         _treeMisses = MinMisses - 1;
         return wanted;
     }
+
+    /// <returns>Whether the tree has no more to request.</returns>
+    private bool AddFromTree(List<FileHandle> wanted) =>
+        !_inodeOrder.TryAddTo(wanted) && _search.AddTo(wanted, _tree, _isDeep);
 
     /// <param name="requested">From <see cref="Take"/>.</param>
     /// <param name="granted">Not 0 for each inode that was granted.</param>
@@ -248,6 +257,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private void NoteTreeMiss(FileHandle directory, ulong key, bool isDeep)
     {
         _search.MoveTo(directory, key);
+        _inodeOrder.MoveTo(directory, key);
         long now = nowMicros();
         // A program that has listed its way down, like rm -r, will go on in the rest of that tree.
         FileHandle top = PathUpFrom(directory)

@@ -33,7 +33,24 @@ public sealed class LargeDirectoryTests : IDisposable
         Assert.DoesNotContain(Requests, op => op is FileOp.Lookup or FileOp.Readdir or FileOp.GetAttr);
     }
 
-    /// <summary>GNU rm reads a batch of names that nearly fills the cache, and removes them in inode order.</summary>
+    /// <summary>GNU rm reads a batch of names, and removes them in inode order.</summary>
+    [Theory]
+    [InlineData(MaxInodes * 3 / 4)]
+    [InlineData(Names)]
+    public void Removals_in_inode_order_are_requested_in_that_order(int batchNames)
+    {
+        Fill(MaxInodes, isAlone: false);
+        _drive.Idle(11);
+        Requests.Clear();
+        foreach (string[] batch in List().SelectMany(page => page).Chunk(batchNames))
+        {
+            Array.ForEach([.. batch.OrderBy(name => _mount.Find(name, _directory).Value.Handle.Inode)], Remove);
+        }
+        _drive.Idle(0.1);
+        Assert.InRange(Requests.Count(op => op is FileOp.Delegate or FileOp.Unlink), 1, 40);
+        Assert.Equal((0, 0L), (_mount.Mutator.Mispredicted, (long)_mount.Stat(_directory).Names));
+    }
+
     [Theory]
     [InlineData(true, true)]
     [InlineData(false, true)]
