@@ -141,6 +141,9 @@ internal static class ClusterCommands
     private static void Keep(ClusterDirectory directory, ReplicaProcesses processes)
     {
         StartedForMount.Clear(directory);
+        // Hashing a large image takes hours. systemd would kill the unit again and again, and hold up logins.
+        using var slowStart =
+            new Timer(_ => Systemd.NotifyReady(), null, TimeSpan.FromMinutes(3), Timeout.InfiniteTimeSpan);
         new ReplicaSupervisor(directory, processes).Run(() =>
         {
             Output.Say($"the replicas of {directory.Path} run; Ctrl-C stops them");

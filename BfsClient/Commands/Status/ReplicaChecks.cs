@@ -1,6 +1,7 @@
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
 
 namespace BfsClient.Commands.Status;
 
@@ -63,8 +64,8 @@ internal static class ReplicaChecks
         ClusterConfig config = status.Config;
         foreach (int id in status.Alarms)
         {
-            found.Warn($"ALARM: the recovery of replica {id} takes longer than {config.RecoveryAlarmSeconds} s, and "
-                + "somebody may be obstructing it", $"start the replicas that are down, and read replica-{id}/"
+            found.Warn($"ALARM: the recovery of replica {id} has not advanced for {config.RecoveryAlarmSeconds} s, "
+                + "and somebody may be obstructing it", $"start the replicas that are down, and read replica-{id}/"
                 + "replica.log on its machine (docs/operate/operating.md, Recovery)");
         }
         bool isScheduled = config.CanRecover && config.WatchdogSeconds > 0;
@@ -79,8 +80,7 @@ internal static class ReplicaChecks
                 && uptime > (OverduePeriods * periodMicros) + (config.RecoveryAlarmSeconds * 1_000_000L))
             {
                 found.Warn($"replica {id} has run for {TimeText.Of(uptime)} without a recovery, which is due every "
-                    + TimeText.Of(periodMicros), $"on {config.Replicas[id].Host}, see why with bfs recoveries, then: "
-                    + $"bfs recover {id}");
+                    + TimeText.Of(periodMicros), OverdueRemedy(status, id));
             }
         }
         return found.Or(isScheduled ? $"each replica is recovered every {TimeText.Of(periodMicros)}"
@@ -116,6 +116,12 @@ internal static class ReplicaChecks
         }
         return found.Or(groups is [{ Key: { } spoken }] ? $"all speak protocol version {spoken}" : "not reported");
     }
+
+    /// <summary>A recovery beside a missing replica, such as one that is being rebuilt, would stop the drive.</summary>
+    private static string OverdueRemedy(ClusterStatus status, int id) =>
+        OtherReplicas.FirstObstacle(status.Answers, new ReplicaId(id)) is { } obstacle
+            ? $"{obstacle}; recoveries resume once it takes part"
+            : $"on {status.Config.Replicas[id].Host}, see why with bfs recoveries, then: bfs recover {id}";
 
     private static (string Cause, string Remedy) Lagging(ClusterStatus status, int id, MonitorAnswer answer)
     {

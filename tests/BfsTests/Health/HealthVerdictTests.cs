@@ -60,7 +60,7 @@ public sealed class HealthVerdictTests
         ["disks full"] = new("disks", Critical, "disks are full", c => c.Usage = Free(8 * Gigabyte, 0, 500)),
         ["clock"] = new("clocks", Warning, "the clock of replica 0 is",
             c => AtZero(c, claims => claims with { Clock = new ClockReport(6, 0) })),
-        ["slow recovery"] = new("recovery", Warning, "the recovery of replica 0 takes longer", c => c.Change =
+        ["slow recovery"] = new("recovery", Warning, "of replica 0 has not advanced for", c => c.Change =
             (_, claims) => claims with { Answer = claims.Answer!.Value with { SlowRecoveries = 1 } }),
         ["no recovery"] = new("recovery", Warning, "replica 0 has run for 4 h without",
             c => Answer(c, a => a with { UptimeMicros = 4 * 3600 * Second })),
@@ -128,6 +128,22 @@ public sealed class HealthVerdictTests
             Assert.Equal(condition.Level == Critical || stalls, status.Health == ClusterStatus.DoesNotWork);
             Assert.Contains("one lying replica can corrupt", StatusJson.Write(status), StringComparison.Ordinal);
         }
+    }
+
+    [Fact]
+    public void A_recovery_that_waits_for_a_rebuild_is_not_urged()
+    {
+        var cluster = new ModelCluster();
+        cluster.Change = (i, claims) => claims with
+        {
+            Answer = claims.Answer!.Value with
+            {
+                UptimeMicros = i == 0 ? 4 * 3600 * Second : Second,
+                Activity = i == 3 ? ReplicaActivity.Fetching : ReplicaActivity.Active,
+            },
+        };
+        Assert.Equal("replica 3 is fetching state; recoveries resume once it takes part",
+            cluster.Take().Checks.Single(check => check.Name == "recovery").Remedy);
     }
 
     [Fact]
