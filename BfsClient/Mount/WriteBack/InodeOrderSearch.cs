@@ -34,7 +34,7 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
     /// <summary>The next search begins at this name.</summary>
     public void MoveTo(FileHandle directory, ulong key) => (_directory, _key) = (directory, key);
 
-    /// <summary>Adds files that are not held, until a request is full.</summary>
+    /// <summary>Of the next files that one request can list, adds those that are not held.</summary>
     /// <returns>False if there are none, or if the program follows another order.</returns>
     public bool TryAddTo(List<FileHandle> wanted)
     {
@@ -47,8 +47,8 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
         FindLowest(dentries, run, DelegationWire.MaxListed - before);
         while (_lowest.TryDequeue(out FileHandle file, out _))
         {
-            if (inodes.FindOrRestore(file) is { } inode && inode.TryGetLeased(out FileAttributes cached)
-                && !FileTypes.IsDirectory(cached))
+            if (inodes.FindOrRestore(file) is { } inode && !held.Contains(inode)
+                && inode.TryGetLeased(out FileAttributes cached) && !FileTypes.IsDirectory(cached))
             {
                 wanted.Add(file);
             }
@@ -67,7 +67,7 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
             }
             uint inode = entry.Handle.Inode;
             bool isFull = _lowest.Count == count;
-            if (inode < run.LastInode || (isFull && inode >= _lowest.Peek().Inode) || held.Contains(entry.Handle))
+            if (inode < run.LastInode || (isFull && inode >= _lowest.Peek().Inode))
             {
                 continue;
             }

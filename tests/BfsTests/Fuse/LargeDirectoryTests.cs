@@ -47,7 +47,7 @@ public sealed class LargeDirectoryTests : IDisposable
             Array.ForEach([.. batch.OrderBy(name => _mount.Find(name, _directory).Value.Handle.Inode)], Remove);
         }
         _drive.Idle(0.1);
-        Assert.InRange(Requests.Count(op => op is FileOp.Delegate or FileOp.Unlink), 1, 40);
+        Assert.InRange(Requests.Count(op => op is FileOp.Delegate or FileOp.Unlink), 1, Names / 64);
         Assert.Equal((0, 0L), (_mount.Mutator.Mispredicted, (long)_mount.Stat(_directory).Names));
     }
 
