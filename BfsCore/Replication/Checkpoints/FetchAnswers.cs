@@ -151,7 +151,8 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
 
     /// <summary>
     /// Whether a family's pages, or their digests, can be read without waiting for the disk; if not, they are being
-    /// loaded. The levels above take 1/64 of that, and are read at once.
+    /// loaded. The levels above take 1/64 of that, and are read at once. Nothing is read ahead: the waiting messages
+    /// keep the disk busy, and the pages between theirs are other sources' share.
     /// </summary>
     private bool TryLoad(in Question fetch)
     {
@@ -162,7 +163,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         ulong mask = fetch.Mask == 0 ? 1 : fetch.Mask;
         long first = (fetch.Index * PagedState.Fanout) + BitOperations.TrailingZeroCount(mask);
         long end = Math.Min((fetch.Index * PagedState.Fanout) + BitOperations.Log2(mask) + 1, pages.PageCount);
-        return first >= end || pages.TryLoad(first, (int)(end - first), mask);
+        return first >= end || pages.TryLoad(first, (int)(end - first), fetch.Mask);
     }
 
     private bool TrySpend(in Question fetch)
@@ -208,7 +209,6 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
                 if (page < pages.PageCount)
                 {
                     mask |= rest & (~rest + 1);
-                    pages.BeforeReading(page);
                     pages.PageAt(fetch.Checkpoint, page)
                         .CopyTo(core.Outbox.Buffer.AsSpan(Data.HeaderBytes + (count++ * PagedState.PageBytes)));
                 }
