@@ -132,7 +132,8 @@ internal sealed class FetchRequests(ReplicaCore core, CheckpointVotes votes)
         FindHolders();
         ExcusePause();
         while (hasRoom && core.NowMicros >= _admittedMicros && _transfer.Next is { } item
-            && _sources.TryChoose(Holders, item.FailedSource, out ReplicaId source, out int window))
+            && _sources.TryChoose(Holders, item.FailedSource, FetchSources.CostOf(item.Mask), out ReplicaId source,
+                out int window))
         {
             _transfer.Ask(source, window, core.NowMicros);
             _sources.Asked(source, item.Cost);

@@ -35,7 +35,14 @@ public sealed class FetchSources(int n)
     /// <param name="holders">The replicas that hold the checkpoint, one bit each.</param>
     /// <param name="avoid">The source that has just failed; chosen again only if it is the only one.</param>
     /// <param name="room">How many pages may be requested: at least one.</param>
-    public bool TryChoose(ulong holders, ReplicaId? avoid, out ReplicaId source, out int room)
+    public bool TryChoose(ulong holders, ReplicaId? avoid, out ReplicaId source, out int room) =>
+        TryChoose(holders, avoid, MinWindow, out source, out room);
+
+    /// <summary>
+    /// Waits until a wide window has room for all the wanted pages. Families that arrive in pieces overlap, and a save
+    /// must journal each page that arrives after a higher one was saved.
+    /// </summary>
+    internal bool TryChoose(ulong holders, ReplicaId? avoid, int wanted, out ReplicaId source, out int room)
     {
         if ((holders & ~Liars) == 0)
         {
@@ -53,8 +60,8 @@ public sealed class FetchSources(int n)
         {
             int at = (_next + i) % _sources.Length;
             room = _sources[at].Window - _sources[at].InFlight;
-            // Avoids tiny requests.
-            if ((candidates >> at & 1) != 0 && room >= Math.Min(MinWindow, _sources[at].Window))
+            int least = Math.Max(MinWindow, Math.Min(wanted, _sources[at].Window / 4));
+            if ((candidates >> at & 1) != 0 && room >= least)
             {
                 _next = at + 1;
                 source = new ReplicaId(at);

@@ -36,6 +36,23 @@ public sealed class FetchSourcesTests
     }
 
     [Fact]
+    public void A_wide_window_takes_whole_families_and_a_narrow_one_pieces()
+    {
+        var sources = new FetchSources(4);
+        (ReplicaId wide, ReplicaId narrow) = (new(1), new(2));
+        sources.Answered(wide, 2 * FetchSources.MaxWindow);
+        sources.Asked(wide, FetchSources.MaxWindow - PagedState.Fanout + 1);
+        Assert.False(sources.TryChoose(0b010, null, PagedState.Fanout, out _, out _));
+        Assert.True(sources.TryChoose(0b010, null, wanted: 1, out _, out _));
+        sources.Settled(wide, 1);
+        Assert.True(sources.TryChoose(0b010, null, PagedState.Fanout, out _, out _));
+
+        sources.Late(narrow);
+        sources.Asked(narrow, sources.WindowOf(narrow) - FetchSources.MinWindow);
+        Assert.True(sources.TryChoose(0b100, null, PagedState.Fanout, out _, out _));
+    }
+
+    [Fact]
     public void The_window_grows_with_replies_and_halves_with_timeouts()
     {
         var sources = new FetchSources(4);
