@@ -6,8 +6,8 @@ namespace BfsBench;
 /// What a name costs in one directory of empty files. Each step has a new mount, so its caches are empty, and first
 /// runs on a small directory, so that no compilation is timed.
 /// </summary>
-/// <param name="lookups">The number of random names for stat.</param>
-internal sealed class LargeDirectory(ScaleDrive drive, int lookups, ScaleColumn column)
+/// <param name="firstLookups">So many calls of stat are also timed by themselves.</param>
+internal sealed class LargeDirectory(ScaleDrive drive, int firstLookups, ScaleColumn column)
 {
     public const string Prefix = "names-";
 
@@ -17,12 +17,14 @@ internal sealed class LargeDirectory(ScaleDrive drive, int lookups, ScaleColumn 
     private readonly string _name = Path.GetRandomFileName();
     private int[] _mountProcesses = [];
     private long _done;
+    private double _firstLookupsSeconds;
 
     public void Run(int names)
     {
         Measure("create", names, Create);
         Measure("ls", names, List);
         Measure("stat", names, Stat);
+        column.Add($"{Prefix}stat-first", "us", 1e6 * _firstLookupsSeconds / firstLookups);
         Measure("rm", names, Remove);
         column.Add($"{Prefix}mount-memory", "MB", _mount.PeakMegabytes);
     }
@@ -33,7 +35,7 @@ internal sealed class LargeDirectory(ScaleDrive drive, int lookups, ScaleColumn 
         drive.Unmount();
         string directory = Path.Combine(drive.Mount(), _name);
         _mountProcesses = [.. drive.Processes.Where(ProcessMeter.IsMount)];
-        step(directory + "-warm-up", Math.Min(lookups, MaxWarmUpNames));
+        step(directory + "-warm-up", Math.Min(firstLookups, MaxWarmUpNames));
         column.Add(Prefix + what, "us", 1e6 * step(directory, names));
     }
 
@@ -63,15 +65,18 @@ internal sealed class LargeDirectory(ScaleDrive drive, int lookups, ScaleColumn 
     {
         int[] order = [.. Enumerable.Range(0, names)];
         new Random(1).Shuffle(order);
-        int count = Math.Min(names, lookups);
-        return Run("names looked up", () =>
-        {
-            for (; _done < count; _done++)
-            {
-                Posix.Stat(Path.Combine(directory, FileTree.NameOf(order[_done])));
-            }
-        }) / count;
+        int first = Math.Min(names, firstLookups);
+        _firstLookupsSeconds = StatEach(directory, order[..first]);
+        return (_firstLookupsSeconds + StatEach(directory, order[first..])) / names;
     }
+
+    private double StatEach(string directory, int[] numbers) => numbers.Length == 0 ? 0 : Run("names looked up", () =>
+    {
+        for (; _done < numbers.Length; _done++)
+        {
+            Posix.Stat(Path.Combine(directory, FileTree.NameOf(numbers[_done])));
+        }
+    });
 
     private double Remove(string directory, int names)
     {

@@ -156,7 +156,7 @@ internal sealed class ScaleBenchmark(BenchmarkSettings settings, Results results
     private void MeasureNames(ScaleDrive drive)
     {
         int few = _sizes.Names / ScaleSizes.NamesFactor;
-        results.Note($"scale: stat looks up {few} random names in both directories.");
+        results.Note($"scale: stat looks up each name once, in random order; stat-first is the first {few} of these.");
         foreach (int names in (int[])[few, _sizes.Names])
         {
             var column = new ScaleColumn(results, ScaleSizes.NamesLabel(names));

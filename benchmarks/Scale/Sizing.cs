@@ -13,20 +13,16 @@ internal static class Sizing
     private static readonly (string Label, double Bytes)[] s_drives =
         [("100 GB", 1e11), ("1 TB", 1e12), ("10 TB", 1e13)];
 
-    private static readonly (string Name, string From)[] s_memories =
-        [("rebuild-memory", RebuildParts.Memory), ("fsck-memory", OfflineParts.FsckMemory)];
-
     private static readonly (string Name, string From)[] s_times =
         [("rebuild", RebuildParts.Time), ("scrub", RecoveryPart.Time), ("fsck", OfflineParts.FsckTime)];
 
     /// <summary>Adds the figures for which both sizes were measured.</summary>
     public static void Add(ScaleSizes sizes, Results results)
     {
-        foreach ((string name, string from) in s_memories)
-        {
-            Point? sparse = Find(sizes.SparseLabel, sizes.SparseBytes, from);
-            AddRow(name, "MB", from, (small, large, bytes) => Memory(small, large, sparse, bytes));
-        }
+        AddRow(RebuildParts.Memory, "MB", RebuildParts.Memory,
+            (small, large, bytes) => Memory(small, large, OfSparse(RebuildParts.Memory), bytes));
+        AddRow(OfflineParts.FsckMemory, "MB", OfflineParts.FsckMemory,
+            (small, large, bytes) => FsckMemory(small, large, OfSparse(OfflineParts.FsckMemory), bytes));
         foreach ((string name, string from) in s_times)
         {
             AddRow(name, "h", from, (small, large, bytes) => Time(small, large, bytes) / SecondsPerHour);
@@ -46,6 +42,8 @@ internal static class Sizing
 
         Point? OfDrive(int megabytes, string name) =>
             Find(ScaleSizes.DriveLabel(megabytes), (long)megabytes << 20, name);
+
+        Point? OfSparse(string name) => Find(sizes.SparseLabel, sizes.SparseBytes, name);
 
         Point? Find(string label, long bytes, string name) =>
             new ScaleColumn(results, label).Find(name) is { } value ? new Point(bytes, value) : null;
@@ -67,6 +65,13 @@ internal static class Sizing
             memory = Math.Max(memory, OnLine(small, large, bytes));
         }
         return Math.Max(memory, sparse?.Value ?? 0);
+    }
+
+    /// <summary>Its tables grow only up to a limit, which the sparse drive's reach.</summary>
+    private static double FsckMemory(Point small, Point large, Point? sparse, double bytes)
+    {
+        double unlimited = Memory(small, large, sparse, bytes);
+        return sparse is { } full ? Math.Min(unlimited, Math.Max(small.Value, large.Value) + full.Value) : unlimited;
     }
 
     private static double OnLine(Point a, Point b, double bytes)

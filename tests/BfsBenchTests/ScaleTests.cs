@@ -36,4 +36,8 @@ public sealed class ScaleTests
     public void Calculated_memory_extends_growth_but_not_noise(double small, double large, double sparse,
         double megabytes) => Assert.Equal(megabytes,
         OfOneTerabyte("rebuild-memory", RebuildParts.Memory, small, large, sparse), tolerance: 1);
+
+    [Fact]
+    public void Calculated_memory_of_fsck_ends_at_the_limit_of_its_tables() =>
+        Assert.Equal(60 + 270, OfOneTerabyte("fsck-memory", OfflineParts.FsckMemory, 30, 60, 270), tolerance: 1);
 }
