@@ -14,6 +14,11 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
     /// <summary>Fewer removals may ascend by chance.</summary>
     private const int MinAscending = 6;
 
+    /// <summary>
+    /// With fewer files left in the range of the removed names, those ascend too, as in a copy from a drive.
+    /// </summary>
+    private const int MinLeft = 64;
+
     // The lowest inodes found so far; the highest of them is at the head.
     private readonly PriorityQueue<FileHandle, long> _lowest = new();
 
@@ -45,6 +50,10 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
         }
         int before = wanted.Count;
         FindLowest(dentries, run, DelegationWire.MaxListed - before);
+        if (_lowest.Count < MinLeft)
+        {
+            _lowest.Clear();
+        }
         while (_lowest.TryDequeue(out FileHandle file, out _))
         {
             if (inodes.FindOrRestore(file) is { } inode && !held.Contains(inode)

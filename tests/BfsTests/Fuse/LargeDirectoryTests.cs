@@ -35,11 +35,17 @@ public sealed class LargeDirectoryTests : IDisposable
 
     /// <summary>GNU rm reads a batch of names, and removes them in inode order.</summary>
     [Theory]
-    [InlineData(MaxInodes * 3 / 4)]
-    [InlineData(Names)]
-    public void Removals_in_inode_order_are_requested_in_that_order(int batchNames)
+    [InlineData(MaxInodes * 3 / 4, false)]
+    [InlineData(Names, false)]
+    [InlineData(Names, true)]
+    public void Removals_in_inode_order_are_requested_in_that_order(int batchNames, bool isCreatedInListingOrder)
     {
-        Fill(MaxInodes, isAlone: false);
+        Fill(MaxInodes, isAlone: false, names: 0);
+        IEnumerable<string> names = Enumerable.Range(0, Names).Select(i => $"name{i}");
+        foreach (string name in isCreatedInListingOrder ? names.OrderBy(name => NameHash.KeyOf(Bytes(name))) : names)
+        {
+            Create(_directory, name);
+        }
         _drive.Idle(11);
         Requests.Clear();
         foreach (string[] batch in List().SelectMany(page => page).Chunk(batchNames))
@@ -47,7 +53,7 @@ public sealed class LargeDirectoryTests : IDisposable
             Array.ForEach([.. batch.OrderBy(name => _mount.Find(name, _directory).Value.Handle.Inode)], Remove);
         }
         _drive.Idle(0.1);
-        Assert.InRange(Requests.Count(op => op is FileOp.Delegate or FileOp.Unlink), 1, Names / 64);
+        Assert.InRange(Requests.Count(op => op is FileOp.Delegate or FileOp.Unlink), 1, Names / 32);
         Assert.Equal((0, 0L), (_mount.Mutator.Mispredicted, (long)_mount.Stat(_directory).Names));
     }
 
