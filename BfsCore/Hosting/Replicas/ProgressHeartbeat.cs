@@ -4,23 +4,30 @@ using BfsCore.Hosting.Storage;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// While the replica's thread saves for a restart, tells the monitor each second in which that advances.
+/// While the replica's thread is busy with its files, tells the monitor of each interval in which that advances.
 /// </summary>
 internal sealed class ProgressHeartbeat : IDisposable
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
-
     private readonly Timer _timer;
     private long _steps = LongFile.Steps;
 
-    public ProgressHeartbeat(IControlChannel channel) => _timer = new Timer(_ =>
+    private ProgressHeartbeat(IControlChannel channel, TimeSpan interval, ControlLine line) => _timer = new Timer(_ =>
     {
         long steps = LongFile.Steps;
         if (Interlocked.Exchange(ref _steps, steps) != steps)
         {
-            channel.Send(new ControlLine { Kind = ControlLine.Progress });
+            channel.Send(line);
         }
-    }, null, Interval, Interval);
+    }, null, interval, interval);
+
+    /// <summary>
+    /// A start reads the log's bulk data from the image, which may be slow. An operator may be waiting.
+    /// </summary>
+    public static ProgressHeartbeat OfStart(IControlChannel channel) => new(channel, TimeSpan.FromSeconds(15),
+        new ControlLine { Kind = ControlLine.Progress, Texts = ["still reading its state and its log"] });
+
+    public static ProgressHeartbeat OfSave(IControlChannel channel) =>
+        new(channel, TimeSpan.FromSeconds(1), new ControlLine { Kind = ControlLine.Progress });
 
     /// <summary>Waits for a line that is being sent.</summary>
     public void Dispose() => _timer.DisposeAsync().AsTask().GetAwaiter().GetResult();

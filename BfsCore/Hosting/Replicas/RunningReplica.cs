@@ -108,6 +108,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
         bool readsState = false;
         try
         {
+            using ProgressHeartbeat? heartbeat = channel is null ? null : ProgressHeartbeat.OfStart(channel);
             ServiceMark.Check(directory.Replica(id), service.Name);
             var stateConfig = new StateConfig(directory, id);
             stateConfig.Require(_config);
@@ -377,7 +378,8 @@ internal sealed class RunningReplica : IHashedMessageHandler, ILoopClient, IDisp
 
     private void SaveForStop()
     {
-        using ProgressHeartbeat? heartbeat = _monitor is { IsRestarting: true } ? new(_channel!) : null;
+        using ProgressHeartbeat? heartbeat =
+            _monitor is { IsRestarting: true } ? ProgressHeartbeat.OfSave(_channel!) : null;
         if (_replica is null)
         {
             _noRepStorage!.SaveForStop();

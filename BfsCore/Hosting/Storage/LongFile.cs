@@ -80,7 +80,7 @@ internal sealed unsafe class LongFile : ISparseFile
 
     bool ISparseFile.SeekMayBlock => SeekMayBlock == true;
 
-    /// <summary>Counts this process's writes, and steps of syncs: it stands still if the disk does.</summary>
+    /// <summary>Counts this process's reads, writes and steps of syncs: it stands still if the disk does.</summary>
     public static long Steps => Volatile.Read(ref s_steps);
 
     public long Length => ((_segments.Count - 1) * _segmentBytes) + RandomAccess.GetLength(_segments[^1]);
@@ -187,6 +187,7 @@ internal sealed unsafe class LongFile : ISparseFile
             {
                 throw new EndOfStreamException($"{_path} has no byte {offset}");
             }
+            Interlocked.Increment(ref s_steps);
             offset += count;
             bytes = bytes[count..];
         }

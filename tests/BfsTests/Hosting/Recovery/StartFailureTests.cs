@@ -4,6 +4,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -31,6 +32,25 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
     void IControlChannel.Attach(EventLoop loop, Action<ControlLine> onLine) => Assert.Fail("it is never run");
 
     void IControlChannel.Send(ControlLine line) => _said = line;
+
+    /// <summary>The command that starts a replica gives up after a minute without a line.</summary>
+    [Fact]
+    [Trait("Category", "Long")]
+    public void A_long_start_says_that_it_is_still_reading()
+    {
+        using var file = new LongFile(_temp.File("slow"));
+        file.Resize(1);
+        Open(_ =>
+        {
+            for (int reads = 0; _said is null && reads < 1200; reads++)
+            {
+                file.Read(0, new byte[1]);
+                Thread.Sleep(100);
+            }
+            return new EchoService();
+        });
+        Assert.Equal((ControlLine.Progress, "still reading its state and its log"), (_said?.Kind, _said?.Texts?[0]));
+    }
 
     [Fact]
     public void A_failure_of_the_environment_is_not_blamed_on_the_state()
