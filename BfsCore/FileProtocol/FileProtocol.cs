@@ -129,6 +129,17 @@ public enum FileOp : ushort
 
     /// <summary>Sets a share of a quota aside for the caller's partial delegation.</summary>
     ShareQuota = 49,
+
+    /// <summary>
+    /// Replaces blocks of an encrypted file if they are unchanged. Since version 9, like the next two.
+    /// </summary>
+    WriteBlocks = 50,
+
+    /// <summary>Encrypts an empty directory, or replaces the keyring of an encrypted one.</summary>
+    SetKeyring = 51,
+
+    /// <summary>Raises the key under which an encrypted directory takes new names.</summary>
+    Rekey = 52,
 }
 
 /// <summary>The subject of a SetQuota.</summary>
@@ -271,8 +282,72 @@ public struct FileAttributes
     /// <summary>Stored in <see cref="Reserved0"/>.</summary>
     public AttributeFlags Flags
     {
-        readonly get => (AttributeFlags)Reserved0;
-        set => Reserved0 = (uint)value;
+        readonly get => IsEncrypted ? FlagsOfEncrypted : (AttributeFlags)Reserved0;
+        set => SetFlagsAndMark(value, Encryption);
+    }
+
+    // An encrypted file's mark takes the upper bits of Reserved0 and Reserved1, and Rdev. Its IsImmutable is always set
+    // on the wire, so that mounts of earlier releases neither open it for writing nor predict changes to it.
+    private const uint TrulyImmutable = 1 << 11;
+    private const int KeyShift = 12, FirstKeyShift = 18, HighSaltShift = 24, LowSaltBits = 48;
+    private const uint KeyMask = 63;
+
+    internal readonly bool IsEncrypted => ((Reserved0 >> KeyShift) & KeyMask) != 0;
+
+    /// <summary>The default for a plain file.</summary>
+    internal EncryptionMark Encryption
+    {
+        readonly get
+        {
+            if (!IsEncrypted)
+            {
+                return default;
+            }
+            // The root's first key is always 1, and is sent as 0.
+            byte first = (byte)((Reserved0 >> FirstKeyShift) & KeyMask);
+            ulong salt = ((ulong)(Reserved0 >> HighSaltShift) << LowSaltBits) | (Reserved1 >> (64 - LowSaltBits));
+            return new EncryptionMark(Rdev, salt, Math.Max(first, (byte)1), (byte)((Reserved0 >> KeyShift) & KeyMask),
+                IsRoot: first == 0);
+        }
+
+        set => SetFlagsAndMark(Flags, value);
+    }
+
+    private readonly AttributeFlags FlagsOfEncrypted =>
+        ((AttributeFlags)(Reserved0 & (TrulyImmutable - 1)) & ~AttributeFlags.IsImmutable)
+        | ((Reserved0 & TrulyImmutable) != 0 ? AttributeFlags.IsImmutable : AttributeFlags.None);
+
+    /// <summary>As programs see them: with the size of the plaintext, and without the mark.</summary>
+    internal readonly FileAttributes AsPlaintext()
+    {
+        FileAttributes plain = this;
+        if (IsEncrypted)
+        {
+            plain.Encryption = default;
+            plain.SizeBytes = (Mode & ModeBits.TypeMask) switch
+            {
+                ModeBits.Regular => EncryptedBlocks.PlainSize(SizeBytes),
+                ModeBits.Symlink => EncryptedBlocks.PlainLinkSize(SizeBytes),
+                _ => SizeBytes,
+            };
+        }
+        return plain;
+    }
+
+    private void SetFlagsAndMark(AttributeFlags flags, EncryptionMark mark)
+    {
+        if (IsEncrypted || mark.Exists)
+        {
+            (Rdev, Reserved1) = (mark.Keyring, Tree | (mark.Salt << (64 - LowSaltBits)));
+        }
+        Reserved0 = (uint)flags;
+        if (mark.Exists)
+        {
+            uint first = mark.IsRoot ? 0u : mark.FirstKey;
+            Reserved0 |= (uint)AttributeFlags.IsImmutable | ((uint)mark.Key << KeyShift) | (first << FirstKeyShift)
+                | ((uint)(mark.Salt >> LowSaltBits) << HighSaltShift)
+                | ((flags & AttributeFlags.IsImmutable) != 0 ? TrulyImmutable : 0);
+        }
     }
 
     /// <summary>What each name, also <c>.</c> and <c>..</c>, adds to the size that a directory shows.</summary>
@@ -292,7 +367,7 @@ public struct FileAttributes
     public ushort Tree
     {
         readonly get => (ushort)Reserved1;
-        set => Reserved1 = value;
+        set => Reserved1 = (Reserved1 & ~(ulong)ushort.MaxValue) | value;
     }
 
     /// <summary>
@@ -402,6 +477,9 @@ public enum Errno
     /// <summary>Internal: the mount did not send a change, because an earlier one was lost.</summary>
     ECANCELED = 125,
 
+    /// <summary>The file is encrypted, and the operation lacks its key, or its newest one.</summary>
+    ENOKEY = 126,
+
     /// <summary>
     /// Internal, never shown to a program: another client holds the delegation, which must be recalled first.
     /// </summary>
@@ -415,6 +493,9 @@ public enum Errno
 
     /// <summary>Internal: the administrators have ended the client's session. Nothing was done.</summary>
     EEVICTED = 603,
+
+    /// <summary>Internal: an encrypted file is not as a WriteBlocks expects. Nothing was done.</summary>
+    ECHANGED = 604,
 }
 
 [EditorBrowsable(EditorBrowsableState.Never)]

@@ -10,12 +10,17 @@ public static class FileRules
     /// <summary>Content of up to this size is stored in the inode.</summary>
     public const int InlineBytes = 416;
 
+    /// <summary>The same for an encrypted file, whose mark takes the rest.</summary>
+    internal const int EncryptedInlineBytes = InlineBytes - 16;
+
     public const int BlockBytes = 4096;
 
     /// <summary>A file with more blocks needs indirect blocks.</summary>
     public const int DirectBlocks = 12;
 
     public const uint MaxLinks = 65_000;
+
+    internal static int InlineBytesOf(bool isEncrypted) => isEncrypted ? EncryptedInlineBytes : InlineBytes;
 
     /// <summary>In a sticky directory only the owner of the file or of the directory removes or renames it.</summary>
     /// <param name="uid">The caller.</param>

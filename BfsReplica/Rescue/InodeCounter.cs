@@ -72,14 +72,19 @@ internal sealed class InodeCounter(SnapshotTally tally, Volume view, Volume? oth
 
     private void CountLink(in Inode inode)
     {
-        ReadOnlySpan<byte> content = inode.Content;
-        if (!inode.IsInline)
+        Require(inode.Size > 0 && inode.Size <= (ulong)InodeReader.MaxLinkBytesOf(inode));
+        int size = (int)Math.Min(inode.Size, (ulong)InodeReader.MaxLinkBytesOf(inode));
+        if (inode.IsInline)
         {
-            long block = view.MapOf(inode.Flags).Find(inode, 0);
-            tally.CountBlock(view, block, isParsed: true, sign);
-            content = view.Block(block);
+            Require(size <= inode.Content.Length && !inode.Content[..size].Contains((byte)0));
+            return;
         }
-        Require(inode.Size > 0 && inode.Size <= (ulong)content.Length && !content[..(int)inode.Size].Contains((byte)0));
+        for (int at = 0; at < size; at += Volume.BlockBytes)
+        {
+            long block = view.MapOf(inode.Flags).Find(inode, at / Volume.BlockBytes);
+            tally.CountBlock(view, block, isParsed: true, sign);
+            Require(!view.Block(block)[..Math.Min(Volume.BlockBytes, size - at)].Contains((byte)0));
+        }
     }
 
     private void CountMap(in Inode inode, HashSet<Piece> shared) =>

@@ -13,8 +13,6 @@ namespace BfsReplica.Rescue;
 internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt, SavedChunks chunks, Workspace workspace,
     bool readsRuns)
 {
-    private const int MaxLinkBytes = Volume.BlockBytes;
-
     /// <summary>
     /// A stray pointer must not take a block from its owner, so blocks are read again. The bound keeps a small volume
     /// from yielding endless output.
@@ -36,8 +34,12 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt, S
     public static bool IsValid(in Inode inode) =>
         inode.IsPlausible && (inode.IsDirectory || inode.Size <= BlockMap.MaxBlocks * Volume.BlockBytes);
 
+    public static int MaxLinkBytesOf(in Inode link) => link.IsEncrypted ? EncryptedBlocks.MaxLinkBytes
+    : Volume.BlockBytes;
+
     public static bool IsValid(ulong key, ReadOnlySpan<byte> name) =>
-        Names.Check(name) == Errno.Ok && !Names.IsDots(name) && key == NameHash.KeyOf(name);
+        (Names.Check(name) == Errno.Ok || StoredName.KeyOf(name) != 0) && !Names.IsDots(name)
+        && key == NameHash.KeyOf(name);
 
     /// <exception cref="ArgumentOutOfRangeException">The rest is invalid.</exception>
     public static void ParseXattrs(Volume volume, in Inode inode, List<(byte[], byte[])> xattrs)
@@ -233,14 +235,31 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt, S
 
     private DriveEntry? WithTarget(DriveEntry link)
     {
-        byte[] target = link.Content ?? (link.Inode.Size <= MaxLinkBytes && _runs.Count == 1
-            ? volume.Block(_runs[0].Block)[..(int)link.Inode.Size].ToArray() : []);
+        byte[] target = link.Content ?? ReadLongTarget(link.Inode);
         if (target.Length == 0 || target.Contains((byte)0))
         {
             Note("left out: the link's target is invalid");
             return null;
         }
         return link with { Content = target, Runs = [] };
+    }
+
+    /// <returns>Empty if it is too long, or lacks a block.</returns>
+    private byte[] ReadLongTarget(in Inode link)
+    {
+        if (link.Size > (ulong)MaxLinkBytesOf(link))
+        {
+            return [];
+        }
+        List<byte> target = [];
+        foreach (BlockRun run in _runs.Items)
+        {
+            for (long block = run.Block; block < run.Block + run.Count; block++)
+            {
+                target.AddRange(volume.Block(block));
+            }
+        }
+        return target.Count < (int)link.Size ? [] : [.. target[..(int)link.Size]];
     }
 
     private List<(byte[], byte[])> ReadXattrs(in Inode inode)

@@ -116,7 +116,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
             var reader = new WireReader(operation);
             var body = new WireWriter(result[Results.StatusBytes..]);
             Errno status = _requests.Execute(context, ref reader, ref body);
-            length = WriteStatus(status, result) + (status == Errno.Ok ? body.Length : 0);
+            length = WriteStatus(status, result) + (status is Errno.Ok or Errno.ECHANGED ? body.Length : 0);
         }
         Volume.Touched = null;
         return length;
@@ -212,16 +212,19 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
         var taker = new SnapshotTaker(volume, space, delegation);
         var scope = new WriteScope(volume, space, quota, content, times, xattrs, orphans);
         var reservations = new ChunkReservations(volume, volume.Chunks);
+        var attributes = new AttributeOperations(volume, handles, space, quota, content, times, xattrs, acls, orphans);
         var router = new OperationRouter(volume, ReadRouter.For(volume, handles),
             new WriteOperations(volume, handles, content, scope),
-            new AttributeOperations(volume, handles, space, quota, content, times, xattrs, acls, orphans),
+            attributes,
             creates, removes,
             new RenameOperation(volume, directories, handles, space, quota, trees, _budget, times, parents, creates,
                 removes),
             new XattrOperations(volume, handles, xattrs, acls, times), locks, delegation, sessions, quotas,
             new SnapshotOperations(volume, directories, volume.NewView(), taker, config.HasAdministrators),
             new ChunkOperations(volume, handles, space, content, scope, reservations, conflicts, HolderBlocks),
-            new CloneOperation(volume, handles, content, scope, conflicts));
+            new CloneOperation(volume, handles, content, scope, conflicts),
+            new BlockOperation(volume, handles, content, scope, attributes),
+            new KeyOperations(volume, handles, xattrs, times));
 
         var mutation = new MutationScope(volume, parents, _usage, times, reclaimer, blocks, _budget);
         var requests = new RequestExecutor(config, volume, handles, delegation, conflicts, mutation, router,

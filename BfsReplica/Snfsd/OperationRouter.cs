@@ -8,7 +8,8 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
     AttributeOperations attributes, CreateOperations creates, RemoveOperations removes,
     RenameOperation renames, XattrOperations xattrs, LockOperations locks, DelegationOperations delegation,
     SessionOperations sessions, QuotaOperations quotas, SnapshotOperations snapshots, ChunkOperations chunks,
-    CloneOperation clones)
+    CloneOperation clones,
+    BlockOperation blocks, KeyOperations keys)
 {
     /// <summary>Builds of earlier versions treat an operation that they do not know as a mutation.</summary>
     public bool IsKnownReadOnly(FileOp op) => op switch
@@ -29,7 +30,13 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
             FileOp.Reserve => chunks.Reserve(ref reader, caller, ref body),
             FileOp.Attach => chunks.Attach(ref reader, caller, ref body),
             FileOp.Clone => clones.Clone(ref reader, caller, ref body),
-            FileOp.Write => writes.Write(ref reader, caller, ref body),
+            FileOp.WriteBlocks or FileOp.SetKeyring or FileOp.Rekey when !volume.Has(Feature.Encryption) =>
+            Errno.ENOSYS,
+        FileOp.SetKeyring or FileOp.Rekey when caller.IsWriteBack => Errno.ENOSYS,
+        FileOp.WriteBlocks => blocks.WriteBlocks(ref reader, caller, ref body),
+        FileOp.SetKeyring => keys.SetKeyring(ref reader, caller, ref body),
+        FileOp.Rekey => keys.Rekey(ref reader, caller, ref body),
+        FileOp.Write => writes.Write(ref reader, caller, ref body),
             FileOp.WriteParts => writes.WriteParts(ref reader, caller, ref body),
             FileOp.Allocate when caller.Has(Rule.Allocate) => writes.Allocate(ref reader, caller, ref body),
             FileOp.Copy when volume.Has(Feature.Copy) => writes.Copy(ref reader, caller, ref body),

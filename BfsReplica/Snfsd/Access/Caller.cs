@@ -39,6 +39,9 @@ internal ref struct Caller
     /// <summary>The reserved inode to use for a new file; default: allocate one.</summary>
     public FileHandle Reserved;
 
+    /// <summary>Of a restore: the mark of the file that it creates again.</summary>
+    public EncryptionMark RestoredMark;
+
     /// <summary>For ACLs and the protocol version.</summary>
     public Volume Volume;
 
@@ -125,9 +128,13 @@ internal ref struct Caller
     /// </summary>
     public readonly bool MayUseOpen(in Inode inode, uint wanted) => Uid == inode.Uid || May(inode, wanted);
 
-    /// <summary>The kernel must read a program to execute it, so execute permission suffices.</summary>
+    /// <summary>
+    /// The kernel must read a program to execute it, so execute permission suffices. A mount must read an encrypted
+    /// block to change a part of it.
+    /// </summary>
     public readonly bool MayReadOpen(in Inode inode) =>
-        MayUseOpen(inode, Permission.Read) || May(inode, Permission.Execute);
+        MayUseOpen(inode, Permission.Read) || May(inode, Permission.Execute)
+        || (inode.IsEncrypted && May(inode, Permission.Write));
 
     /// <summary>Whether the sticky bit lets the caller remove a name.</summary>
     public readonly bool MayRemove(in Inode directory, in Inode victim) =>

@@ -94,7 +94,7 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
         out uint number)
     {
         Errno status = ResolveDirectory(handle, caller, Permission.Search, out number);
-        return status == Errno.Ok ? Names.Check(name) : status;
+        return status == Errno.Ok ? Names.Check(volume.GetInode(number), name) : status;
     }
 
     /// <summary>The inode of a directory on which the caller has a <see cref="Permission"/>.</summary>

@@ -14,6 +14,10 @@ internal static class Names
         return name.Length == 0 || name.IndexOfAny((byte)'/', (byte)0) >= 0 ? Errno.EINVAL : Errno.Ok;
     }
 
+    /// <summary>Encrypted names may be longer than others.</summary>
+    public static Errno Check(in Inode directory, scoped ReadOnlySpan<byte> name) =>
+        directory.IsEncrypted && StoredName.KeyOf(name) != 0 ? Errno.Ok : Check(name);
+
     public static bool IsDots(scoped ReadOnlySpan<byte> name) =>
         name.SequenceEqual("."u8) || name.SequenceEqual(".."u8);
 }

@@ -67,7 +67,7 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     public long NewBlocksFor(in Inode inode, ulong offset, int length)
     {
         ulong end = offset + (ulong)length;
-        if (length == 0 || (inode.IsInline && end <= Inode.InlineBytes))
+        if (length == 0 || (inode.IsInline && end <= (ulong)inode.InlineLimit))
         {
             return 0;
         }
@@ -82,7 +82,7 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     public long MaxNewBlocksFor(in Inode inode, ulong offset, int length)
     {
         ulong end = offset + (ulong)length;
-        if (length == 0 || (inode.IsInline && end <= Inode.InlineBytes))
+        if (length == 0 || (inode.IsInline && end <= (ulong)inode.InlineLimit))
         {
             return 0;
         }
@@ -124,9 +124,9 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     private void WritePages(ref Inode inode, ulong offset, ReadOnlySpan<byte> data)
     {
         ulong end = offset + (ulong)data.Length;
-        if (inode.IsInline && end <= Inode.InlineBytes)
+        if (inode.IsInline && end <= (ulong)inode.InlineLimit)
         {
-            Span<byte> content = inode.Content;
+            Span<byte> content = inode.ChangeContent();
             data.CopyTo(content[(int)offset..]);
             inode.Size = Math.Max(inode.Size, end);
             return;
@@ -234,7 +234,7 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     public void Copy(in Inode source, ulong from, ref Inode target, ulong to, int length)
     {
         ulong end = to + (ulong)length;
-        if (end > Inode.InlineBytes)
+        if (end > (ulong)target.InlineLimit)
         {
             MoveToBlocks(ref target);
         }
@@ -266,7 +266,7 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     /// <summary>Fills the holes of a range with zeroed blocks. What a chunk spans is no hole.</summary>
     public void Preallocate(ref Inode inode, ulong offset, ulong end)
     {
-        if (inode.IsInline && end <= Inode.InlineBytes)
+        if (inode.IsInline && end <= (ulong)inode.InlineLimit)
         {
             return;
         }
@@ -286,7 +286,7 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     {
         if (inode.IsInline)
         {
-            Span<byte> content = inode.Content;
+            Span<byte> content = inode.ChangeContent();
             content[(int)Math.Min(offset, end)..(int)end].Clear();
             return;
         }
@@ -322,14 +322,14 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     {
         if (size > inode.Size)
         {
-            if (inode.IsInline && size > Inode.InlineBytes)
+            if (inode.IsInline && size > (ulong)inode.InlineLimit)
             {
                 MoveToBlocks(ref inode);
             }
         }
         else if (inode.IsInline)
         {
-            Span<byte> content = inode.Content;
+            Span<byte> content = inode.ChangeContent();
             content[(int)size..].Clear();
         }
         else
@@ -359,8 +359,8 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         {
             return;
         }
-        Span<byte> content = inode.Content;
-        Span<byte> saved = stackalloc byte[Inode.InlineBytes];
+        Span<byte> content = inode.ChangeContent();
+        Span<byte> saved = stackalloc byte[content.Length];
         content.CopyTo(saved);
         content.Clear();
         if (MapOf(inode).Reach == Reach.Wide)
@@ -377,10 +377,10 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
     /// <summary>A short file without blocks is always inline, so that mounts can predict what a write costs.</summary>
     private static void MoveInlineIfPossible(ref Inode inode)
     {
-        if (inode.Blocks == 0 && inode.Size <= Inode.InlineBytes && !inode.HasChunks)
+        if (inode.Blocks == 0 && inode.Size <= (ulong)inode.InlineLimit && !inode.HasChunks)
         {
             inode.Flags = (inode.Flags & ~InodeFlags.Wide) | InodeFlags.Inline;
-            Span<byte> content = inode.Content;
+            Span<byte> content = inode.ChangeContent();
             content.Clear();
         }
     }

@@ -48,8 +48,7 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
     public Errno SetAttr(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
-        var wanted = new NewAttributes((SetAttrMask)reader.U32(), reader.U32(), reader.U32(), reader.U32(),
-            reader.U64(), reader.I64(), reader.I64());
+        var wanted = NewAttributes.Read(ref reader);
         if (!reader.Ok)
         {
             return Errno.EINVAL;
@@ -62,6 +61,10 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         if (status != Errno.Ok)
         {
             return status;
+        }
+        if (wanted.Sets(SetAttrMask.Size) && !EncryptionRules.MayCutAt(volume.GetInode(number), wanted.Size, caller))
+        {
+            return Errno.ENOKEY;
         }
         if (wanted.Sets(SetAttrMask.Uid) && wanted.Uid != volume.GetInode(number).Uid && !caller.IsAboveLimits
             && !volume.Shares.AreNone(wanted.Uid))
@@ -76,7 +79,7 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         return volume.WithAttributes(number, ref body);
     }
 
-    private Errno Check(in Inode inode, in NewAttributes wanted, scoped in Caller caller)
+    public Errno Check(in Inode inode, in NewAttributes wanted, scoped in Caller caller)
     {
         const SetAttrMask touch = SetAttrMask.AtimeNow | SetAttrMask.MtimeNow;
         SetAttrMask ofAppend = touch | (volume.Has(Feature.PrivilegeMasks) ? SetAttrMask.LosePrivileges : 0);
@@ -102,7 +105,7 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
     private Errno CheckResize(in Inode inode, ulong size, scoped in Caller caller)
     {
         // Inline content that outgrows the inode moves to a block.
-        bool takesBlock = inode.IsInline && size > Inode.InlineBytes && inode.Size > 0;
+        bool takesBlock = inode.IsInline && size > (ulong)inode.InlineLimit && inode.Size > 0;
         if (inode.IsDirectory)
         {
             return Errno.EISDIR;
@@ -126,7 +129,7 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         return takesBlock && !quota.Allows(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT : Errno.Ok;
     }
 
-    private void Apply(uint number, in NewAttributes wanted, scoped in Caller caller)
+    public void Apply(uint number, in NewAttributes wanted, scoped in Caller caller)
     {
         const SetAttrMask owners = SetAttrMask.Uid | SetAttrMask.Gid;
         ref Inode inode = ref volume.ChangeInode(number);
@@ -188,12 +191,5 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         {
             inode.MtimeNanos = wanted.Sets(SetAttrMask.MtimeNow) ? now : wanted.MtimeNanos;
         }
-    }
-
-    /// <summary>The arguments of SetAttr, in wire order.</summary>
-    private readonly record struct NewAttributes(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong Size,
-        long AtimeNanos, long MtimeNanos)
-    {
-        public bool Sets(SetAttrMask fields) => (Mask & fields) != 0;
     }
 }

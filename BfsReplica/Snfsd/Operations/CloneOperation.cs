@@ -51,6 +51,10 @@ internal sealed class CloneOperation
         {
             return status;
         }
+        if (!EncryptionRules.MayCopy(source, _volume.GetInode(target), caller))
+        {
+            return Errno.EXDEV;
+        }
         int length = (int)Math.Min(wanted, source.Size - Math.Min(source.Size, from));
         bool overlaps = targetHandle == sourceHandle && Math.Max(from, to) - Math.Min(from, to) < (ulong)length;
         status = overlaps ? Errno.EINVAL : WriteScope.CheckRights(_volume.GetInode(target), to, length, caller);

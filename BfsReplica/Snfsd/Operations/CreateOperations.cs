@@ -37,7 +37,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             return volume.WithAttributes(parent, ref body);
         }
         body.U8(0);
-        return MakeNode(parent, name, ModeBits.Regular | (mode & NewMode), 0, caller, ref body);
+        return MakeNode(parent, name, ModeBits.Regular | (mode & NewMode), 0, reader, caller, ref body);
     }
 
     public Errno Mknod(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -69,7 +69,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.EPERM;
         }
-        return MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, caller, ref body);
+        return MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, reader, caller, ref body);
     }
 
     public Errno Mkdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -83,7 +83,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         }
         Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
         return status != Errno.Ok ? status
-            : MakeNode(parent, name, ModeBits.Directory | (mode & NewMode), 0, caller, ref body);
+            : MakeNode(parent, name, ModeBits.Directory | (mode & NewMode), 0, reader, caller, ref body);
     }
 
     public Errno Symlink(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -95,13 +95,13 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return reader.Ok ? Errno.ENOENT : Errno.EINVAL;
         }
-        if (target.Length > FileLimits.MaxSymlinkBytes)
+        if (target.Length > MaxTargetBytes(handle))
         {
             return Errno.ENAMETOOLONG;
         }
         Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
         return status != Errno.Ok ? status
-            : MakeNode(parent, name, ModeBits.Symlink | 0x1ff, 0, caller, ref body, target);
+            : MakeNode(parent, name, ModeBits.Symlink | 0x1ff, 0, reader, caller, ref body, target);
     }
 
     /// <summary>O_TMPFILE: the file is an orphan from the start, until Link gives it a name.</summary>
@@ -123,6 +123,11 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return directory.Nlink == 0 ? Errno.ENOENT : Errno.EPERM;
         }
+        status = EncryptionRules.MarkNew(directory, ModeBits.Regular, reader, caller, out EncryptionMark mark);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
         int blocks = directory.HasDefaultAcl ? 1 : 0;
         if (blocks > 0 && !space.HasBlocks(blocks, caller, forName: true))
         {
@@ -141,6 +146,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         }
         ref Inode inode = ref volume.ChangeToName(number);
         inodes.Initialize(ref inode, directory, ModeBits.Regular | (mode & ModeBits.Permissions), caller);
+        inode.SetEncryption(mark);
         acls.Inherit(number, directory, mode, caller);
         (inode.Nlink, inode.Tree) = (0, tree);
         inode.Flags |= InodeFlags.Unnamed;
@@ -212,9 +218,13 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         var unused = new WireWriter(stackalloc byte[2 * FileAttributes.WireBytes]);
         // Without the feature the whiteout can be refused after the move.
         return volume.Has(Feature.SingleSpaceCheck)
-            ? AddNode(parent, name, ModeBits.CharDevice, rdev: 0, caller, ref unused)
-            : MakeNode(parent, name, ModeBits.CharDevice, rdev: 0, caller, ref unused);
+            ? AddNode(parent, name, ModeBits.CharDevice, rdev: 0, mark: default, caller, ref unused)
+            : MakeNode(parent, name, ModeBits.CharDevice, rdev: 0, rest: default, caller, ref unused);
     }
+
+    private int MaxTargetBytes(FileHandle directory) =>
+        volume.InodeExists(directory.Inode) && volume.PeekInode(directory.Inode).IsEncrypted
+            ? EncryptedBlocks.MaxLinkBytes : FileLimits.MaxSymlinkBytes;
 
     private Errno CheckLink(uint number, uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller)
     {
@@ -231,6 +241,11 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.EMLINK;
         }
+        if (EncryptionMark.AppliesTo(inode.Mode)
+            && !EncryptionRules.MayContain(volume.GetInode(parent), inode.Encryption))
+        {
+            return Errno.EXDEV;
+        }
         if (trees.CheckLink(number, parent) is not Errno.Ok and var refusal)
         {
             return refusal;
@@ -242,7 +257,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
     private Errno CheckNewName(uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller, long moreBlocks,
         bool takesInode)
     {
-        Errno status = Names.Check(name);
+        Errno status = Names.Check(volume.PeekInode(parent), name);
         if (status != Errno.Ok)
         {
             return status;
@@ -265,6 +280,10 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.EPERM;
         }
+        if (!EncryptionRules.Admits(directory, name, caller))
+        {
+            return Errno.ENOKEY;
+        }
         if (directories.IsFull(directory) || !space.HasRoomForNames(moreBlocks + (directory.HasDefaultAcl ? 1 : 0)
             + (caller.Has(Rule.ExactSpaceCheck) && directories.HasRoom(directory, name) ? 0 : Directory.MaxNewBlocks),
             takesInode, caller))
@@ -275,33 +294,36 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             ? Errno.ESTALE : Errno.Ok;
     }
 
-    private Errno MakeNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, scoped in Caller caller,
-        ref WireWriter body, scoped ReadOnlySpan<byte> target = default)
+    /// <inheritdoc cref="EncryptionRules.MarkNew" path="/param"/>
+    private Errno MakeNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, scoped WireReader rest,
+        scoped in Caller caller, ref WireWriter body, scoped ReadOnlySpan<byte> target = default)
     {
-        bool isInline = caller.Has(Rule.ExactSpaceCheck) && target.Length <= Inode.InlineBytes;
-        Errno status = CheckNewName(parent, name, caller, moreBlocks: isInline ? 0 : 1,
-            takesInode: caller.Reserved == default);
+        ref readonly Inode directory = ref volume.GetInode(parent);
+        int blocks = target.Length > directory.InlineLimit
+            ? (target.Length + Volume.BlockBytes - 1) / Volume.BlockBytes : 0;
+        Errno status = CheckNewName(parent, name, caller, moreBlocks: caller.Has(Rule.ExactSpaceCheck) ? blocks
+            : Math.Max(blocks, 1), takesInode: caller.Reserved == default);
+        EncryptionMark mark = default;
+        if (status == Errno.Ok)
+        {
+            status = EncryptionRules.MarkNew(directory, mode, rest, caller, out mark);
+        }
         if (status != Errno.Ok)
         {
             return status;
         }
-        int blocks = 0;
-        if (target.Length > Inode.InlineBytes)
+        if (blocks == 0 && volume.Has(Feature.XattrQuota))
         {
-            blocks = 1;
-        }
-        else if (volume.Has(Feature.XattrQuota))
-        {
-            blocks = acls.InheritedBlocks(volume.GetInode(parent), mode);
+            blocks = acls.InheritedBlocks(directory, mode);
         }
         return quota.AllowsName(parent, name, caller)
             && quota.Allows(caller.Uid, trees.TreeOf(parent), 1, blocks, caller)
-            ? AddNode(parent, name, mode, rdev, caller, ref body, target) : Errno.EDQUOT;
+            ? AddNode(parent, name, mode, rdev, mark, caller, ref body, target) : Errno.EDQUOT;
     }
 
     /// <summary>Permissions, space and quotas have been checked.</summary>
-    private Errno AddNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, scoped in Caller caller,
-        ref WireWriter body, scoped ReadOnlySpan<byte> target = default)
+    private Errno AddNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, EncryptionMark mark,
+        scoped in Caller caller, ref WireWriter body, scoped ReadOnlySpan<byte> target = default)
     {
         ushort tree = trees.TreeOf(parent);
         uint number = caller.Reserved == default ? volume.AllocateInode() : caller.Reserved.Inode;
@@ -322,6 +344,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         ref Inode inode = ref volume.ChangeToName(number);
         inodes.Initialize(ref inode, directory, mode, caller);
         (inode.Rdev, inode.Tree) = (rdev, tree);
+        inode.SetEncryption(mark);
         parents.Add(ref inode, parent);
         acls.Inherit(number, directory, mode, caller);
         inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = directory.MtimeNanos = times.DateOf(now);

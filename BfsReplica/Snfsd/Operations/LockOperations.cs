@@ -154,6 +154,7 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
         file = arguments.Handle();
         return arguments.Ok && (op is FileOp.Write or FileOp.WriteParts or FileOp.Allocate or FileOp.Copy
             || (op is FileOp.Attach or FileOp.Clone && volume.Has(Feature.Chunks))
+            || (op == FileOp.WriteBlocks && volume.Has(Feature.Encryption))
             || (op == FileOp.SetAttr && ((SetAttrMask)arguments.U32() & SetAttrMask.Size) != 0));
     }
 

@@ -53,7 +53,8 @@ internal sealed class LookupOperations(Volume volume, Directory directories, Han
         {
             return volume.WithAttributes(number, ref body);
         }
-        return volume.IsSnapshotsName(parent, name) ? volume.WithSnapshotsDirectory(ref body) : Errno.ENOENT;
+        return volume.IsSnapshotsName(parent, name) ? volume.WithSnapshotsDirectory(ref body)
+            : EncryptionRules.WhenMissing(directory, name);
     }
 
     public Errno Readdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)

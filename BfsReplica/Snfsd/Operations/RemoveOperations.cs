@@ -73,7 +73,8 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
             return name.Length == 1 ? Errno.EINVAL : Errno.ENOTEMPTY;
         }
         uint number = directories.Find(volume.GetInode(parent), name);
-        status = number == 0 ? Errno.ENOENT : Check(parent, number, wantDirectory, caller);
+        status = number == 0 ? EncryptionRules.WhenMissing(volume.GetInode(parent), name)
+            : Check(parent, number, wantDirectory, caller);
         if (status != Errno.Ok)
         {
             return status;

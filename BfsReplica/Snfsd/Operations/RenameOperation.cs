@@ -43,11 +43,11 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         }
         if (status == Errno.Ok)
         {
-            status = Names.Check(a.Name);
+            status = Names.Check(volume.GetInode(a.From), a.Name);
         }
         if (status == Errno.Ok)
         {
-            status = Names.Check(a.NewName);
+            status = Names.Check(volume.GetInode(a.To), a.NewName);
         }
         if (status != Errno.Ok)
         {
@@ -95,7 +95,11 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
 
     private Errno Check(in Arguments a, scoped in Caller caller)
     {
-        if (a.Source == 0 || (a.IsExchange && a.Target == 0))
+        if (a.Source == 0)
+        {
+            return EncryptionRules.WhenMissing(volume.GetInode(a.From), a.Name);
+        }
+        if (a.IsExchange && a.Target == 0)
         {
             return Errno.ENOENT;
         }
@@ -107,6 +111,14 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         ref readonly Inode from = ref volume.GetInode(a.From);
         ref readonly Inode to = ref volume.GetInode(a.To);
         ref readonly Inode source = ref volume.GetInode(a.Source);
+        if (!from.Encryption.SharesKeysWith(to.Encryption))
+        {
+            return Errno.EXDEV;
+        }
+        if (a.Target == 0 && !EncryptionRules.Admits(to, a.NewName, caller))
+        {
+            return Errno.ENOKEY;
+        }
         if (caller.IsOutdatedFor(source) || (a.Target != 0 && caller.IsOutdatedFor(volume.GetInode(a.Target))))
         {
             return Errno.EOUTDATED;

@@ -56,6 +56,10 @@ internal static class Results
             Rdev = inode.IsDevice ? inode.Rdev : 0,
             Flags = FlagsOf(inode),
         };
+        if (inode.IsEncrypted)
+        {
+            attributes.Encryption = inode.Encryption;
+        }
         if (inode.IsDirectory)
         {
             attributes.SetNames(inode.Entries);

@@ -8,6 +8,8 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
     private const byte AppendFlag = 1;
     public const byte KeepSetIdsFlag = 2;
 
+    private int KnownFlags => KeepSetIdsFlag | (volume.Has(Feature.Encryption) ? EncryptedBlocks.WriteFlag : 0);
+
     public Errno Write(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
@@ -16,7 +18,7 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
         ReadOnlySpan<byte> data = reader.ToEnd();
         int maxBytes = volume.Has(Feature.BulkWrites) && !caller.IsWriteBack ? FileLimits.MaxBulkWriteBytes
             : FileLimits.MaxTransferBytes;
-        if (!reader.Ok || data.Length > maxBytes || flags > (AppendFlag | KeepSetIdsFlag))
+        if (!reader.Ok || data.Length > maxBytes || (flags & ~(AppendFlag | KnownFlags)) != 0)
         {
             return Errno.EINVAL;
         }
@@ -40,7 +42,7 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
         byte flags = reader.U8();
         int count = reader.U8();
         Span<(ulong Offset, int Bytes)> parts = stackalloc (ulong, int)[FileLimits.MaxParts];
-        if (!TryReadParts(ref reader, parts, count, out ReadOnlySpan<byte> data) || (flags & ~KeepSetIdsFlag) != 0)
+        if (!TryReadParts(ref reader, parts, count, out ReadOnlySpan<byte> data) || (flags & ~KnownFlags) != 0)
         {
             return Errno.EINVAL;
         }
@@ -73,6 +75,11 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
         if (status != Errno.Ok)
         {
             return status;
+        }
+        if (change == AllocateChange.Free
+            && !EncryptionRules.MayCutAt(volume.GetInode(number), offset | length, caller))
+        {
+            return Errno.ENOKEY;
         }
         ref Inode inode = ref scope.Begin(number, out uint blocksBefore);
         if (change == AllocateChange.Free)
@@ -119,6 +126,10 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
         {
             return Errno.EACCES;
         }
+        if (!EncryptionRules.MayCopy(source, volume.GetInode(target), caller))
+        {
+            return Errno.EXDEV;
+        }
         int length = (int)Math.Min(wanted, source.Size - Math.Min(source.Size, sourceOffset));
         if (content.Chunks.Shows(source, sourceOffset, sourceOffset + (ulong)length))
         {
@@ -143,7 +154,8 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
     }
 
     /// <summary>Reads the ranges, and their data, whose length must be their sum.</summary>
-    private static bool TryReadParts(ref WireReader reader, scoped Span<(ulong Offset, int Bytes)> parts, int count,
+    public static bool TryReadParts(scoped ref WireReader reader, scoped Span<(ulong Offset, int Bytes)> parts,
+        int count,
         out ReadOnlySpan<byte> data)
     {
         data = default;
@@ -165,6 +177,10 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
     private Errno WriteAt(uint number, ulong offset, ReadOnlySpan<byte> data, byte flags, scoped in Caller caller)
     {
         Errno status = scope.Check(volume.GetInode(number), offset, data.Length, caller);
+        if (status == Errno.Ok)
+        {
+            status = EncryptionRules.CheckWrite(volume.GetInode(number), offset, data.Length, flags, caller);
+        }
         if (status != Errno.Ok || data.Length == 0)
         {
             return status;

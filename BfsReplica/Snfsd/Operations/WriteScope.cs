@@ -7,9 +7,10 @@ internal sealed class WriteScope(Volume volume, SpaceCheck space, QuotaCheck quo
     Timestamps times, XattrStore xattrs, OrphanLists orphans)
 {
     /// <summary>For a write into pages.</summary>
-    public Errno Check(in Inode inode, ulong offset, int length, scoped in Caller caller)
+    /// <param name="appends">It begins with the present last block of an encrypted file, and extends that.</param>
+    public Errno Check(in Inode inode, ulong offset, int length, scoped in Caller caller, bool appends = false)
     {
-        if (CheckRights(inode, offset, length, caller) is not Errno.Ok and var refusal)
+        if (CheckRights(inode, appends ? inode.Size : offset, length, caller) is not Errno.Ok and var refusal)
         {
             return refusal;
         }

@@ -1,3 +1,5 @@
+using BfsCore.FileProtocol;
+
 namespace BfsReplica.Snfsd;
 
 /// <summary>Who may read and write an extended attribute.</summary>
@@ -17,6 +19,9 @@ internal enum XattrNamespace
 
     /// <summary>Everybody reads, the owner writes.</summary>
     Acl,
+
+    /// <summary>Everybody reads, only SetKeyring writes, and no listing shows it.</summary>
+    Keyring,
     Unknown,
 }
 
@@ -39,6 +44,10 @@ internal static class XattrNamespaces
         if (name.StartsWith("security."u8))
         {
             return XattrNamespace.Security;
+        }
+        if (name.SequenceEqual(KeyringLayout.AttributeName) && volume.Has(Feature.Encryption))
+        {
+            return XattrNamespace.Keyring;
         }
         return Acl.IsName(name) && volume.Has(Feature.Acls) ? XattrNamespace.Acl : XattrNamespace.Unknown;
     }

@@ -63,9 +63,11 @@ internal sealed class XattrOperations(Volume volume, HandleResolver handles, Xat
         scoped in Caller caller) => volume.NamespaceOf(name) switch
         {
             XattrNamespace.Unknown => Errno.EOPNOTSUPP,
+            XattrNamespace.Keyring => Errno.EPERM,
             XattrNamespace.User when !inode.IsRegular && !inode.IsDirectory => Errno.EPERM,
             XattrNamespace.User when (inode.Mode & ModeBits.Sticky) != 0 && inode.IsDirectory && !caller.Owns(inode) =>
                 Errno.EPERM,
+            XattrNamespace.User when inode.IsEncrypted && StoredName.KeyOfAttribute(name) == 0 => Errno.ENOKEY,
             XattrNamespace.User => caller.May(inode, Permission.Write) ? Errno.Ok : Errno.EACCES,
             XattrNamespace.Acl when !xattrs.IsSupportedBy(inode) || inode.IsSymlink => Errno.EOPNOTSUPP,
             XattrNamespace.Acl => caller.Owns(inode) ? Errno.Ok : Errno.EPERM,

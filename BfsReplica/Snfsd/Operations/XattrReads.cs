@@ -46,7 +46,8 @@ internal sealed class XattrReads(Volume volume, HandleResolver handles)
         for (int at = 0; at < all.Length; at += XattrEntries.BytesAt(all, at))
         {
             ReadOnlySpan<byte> name = XattrEntries.NameAt(all, at);
-            if (caller.IsRoot || volume.NamespaceOf(name) != XattrNamespace.Trusted)
+            XattrNamespace space = volume.NamespaceOf(name);
+            if (space != XattrNamespace.Keyring && (caller.IsRoot || space != XattrNamespace.Trusted))
             {
                 body.Bytes(name);
                 body.U8(0);

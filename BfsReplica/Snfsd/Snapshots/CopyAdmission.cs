@@ -14,6 +14,8 @@ internal sealed class CopyAdmission(Volume volume, Directory directories, Volume
         FileOp.Write or FileOp.WriteParts or FileOp.Allocate or FileOp.Copy or FileOp.Fenced =>
             space.HasRoomForCopies(caller, forName: false),
         FileOp.Attach or FileOp.Clone when volume.Has(Feature.Chunks) => space.HasRoomForCopies(caller, forName: false),
+        FileOp.WriteBlocks or FileOp.SetKeyring or FileOp.Rekey when volume.Has(Feature.Encryption) =>
+            space.HasRoomForCopies(caller, forName: op != FileOp.WriteBlocks),
         FileOp.Unlink or FileOp.Rmdir => space.HasRoomForCopies(caller, forName: true)
             || (RemovesNewFile(arguments) && space.HasHeadroom(Headroom.NewFileRemoval)),
         FileOp.SetAttr or FileOp.Protect or FileOp.SetExtended or FileOp.SetQuota or FileOp.Create or FileOp.Mknod

@@ -43,14 +43,16 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
     /// <summary>Whether two files agree in what no operation can change.</summary>
     public bool IsAlike(in Inode source, in Inode live)
     {
-        if (((source.Mode ^ live.Mode) & ModeBits.TypeMask) != 0 || (source.IsSymlink && source.Size != live.Size))
+        if (((source.Mode ^ live.Mode) & ModeBits.TypeMask) != 0 || (source.IsSymlink && source.Size != live.Size)
+            || !source.Encryption.IsAlike(live.Encryption))
         {
             return false;
         }
         if (source.IsSymlink)
         {
-            _live.Read(live, 0, _present.AsSpan(0, (int)live.Size));
-            return TargetOf(source).SequenceEqual(_present.AsSpan(0, (int)live.Size));
+            Span<byte> target = stackalloc byte[EncryptedBlocks.MaxLinkBytes];
+            _live.Read(live, 0, target[..(int)live.Size]);
+            return TargetOf(source).SequenceEqual(target[..(int)live.Size]);
         }
         return !source.IsDevice || source.Rdev == live.Rdev;
     }
@@ -331,7 +333,7 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
         // All removals come first, so that the block never overflows.
         for (int at = 0; at < present.Length && client.IsOk; at += XattrEntries.BytesAt(present, at))
         {
-            if (!Contains(wanted, present, at))
+            if (!Contains(wanted, present, at) && !IsKeyring(present, at))
             {
                 client.Unprotect(file);
                 client.SetExtended(file, XattrEntries.NameAt(present, at), ExtendedChange.Remove, default);
@@ -339,12 +341,35 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
         }
         for (int at = 0; at < wanted.Length && client.IsOk; at += XattrEntries.BytesAt(wanted, at))
         {
-            if (!Contains(present, wanted, at))
+            if (Contains(present, wanted, at))
+            {
+                continue;
+            }
+            if (IsKeyring(wanted, at))
+            {
+                RestoreKeyring(file, XattrEntries.ValueAt(wanted, at));
+            }
+            else
             {
                 client.Unprotect(file);
                 client.SetExtended(file, XattrEntries.NameAt(wanted, at), ExtendedChange.Set,
                     XattrEntries.ValueAt(wanted, at));
             }
+        }
+    }
+
+    private static bool IsKeyring(ReadOnlySpan<byte> all, int at) =>
+        XattrEntries.NameAt(all, at).SequenceEqual(KeyringLayout.AttributeName);
+
+    /// <summary>A keyring with later keys stays: a restore must not undo a revocation.</summary>
+    private void RestoreKeyring(FileHandle root, ReadOnlySpan<byte> wanted)
+    {
+        ReadOnlySpan<byte> present =
+            XattrEntries.ValueOf(volume, volume.PeekInode(root.Inode), KeyringLayout.AttributeName);
+        if (new KeyringLayout(wanted).Continues(new KeyringLayout(present)))
+        {
+            client.Unprotect(root);
+            client.SetKeyring(root, wanted);
         }
     }
 

@@ -24,6 +24,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
     private readonly byte[] _result = new byte[4 * FileAttributes.WireBytes];
     private ExecutionContext _context;
     private int _left;
+    private EncryptionMark _mark;
 
     /// <summary>EAGAIN if the step has only run out of time, or must wait for a holder.</summary>
     public Errno Status { get; private set; }
@@ -61,6 +62,8 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
     /// <summary>Creates an empty file of the same kind, which only root can use until it gets its attributes.</summary>
     public void Create(FileHandle directory, ReadOnlySpan<byte> name, in Inode like, ReadOnlySpan<byte> target)
     {
+        RaiseKey(directory, name);
+        _mark = like.Encryption;
         WireWriter writer = Begin(directory);
         writer.Name(name);
         if (like.IsSymlink)
@@ -83,6 +86,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
 
     public void Link(FileHandle file, FileHandle directory, ReadOnlySpan<byte> name)
     {
+        RaiseKey(directory, name);
         WireWriter writer = Begin(file);
         writer.Handle(directory);
         writer.Name(name);
@@ -91,6 +95,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
 
     public void Rename(FileHandle from, ReadOnlySpan<byte> name, FileHandle to, ReadOnlySpan<byte> newName)
     {
+        RaiseKey(to, newName);
         WireWriter writer = Begin(from);
         writer.Name(name);
         writer.Handle(to);
@@ -128,6 +133,16 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
         writer.U8((byte)change);
         writer.Bytes(value);
         Run(FileOp.SetExtended, writer);
+    }
+
+    public void SetKeyring(FileHandle root, ReadOnlySpan<byte> keyring)
+    {
+        EncryptionMark mark = volume.PeekInode(root.Inode).Encryption;
+        WireWriter writer = Begin(root);
+        writer.U32(mark.Keyring);
+        writer.U64(mark.Salt);
+        writer.Bytes(keyring);
+        Run(FileOp.SetKeyring, writer);
     }
 
     public void Protect(FileHandle file, InodeFlags flags)
@@ -175,6 +190,18 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
         Run(FileOp.Allocate, writer);
     }
 
+    /// <summary>Mounts look for a name only up to its directory's key.</summary>
+    private void RaiseKey(FileHandle directory, ReadOnlySpan<byte> name)
+    {
+        EncryptionMark mark = volume.PeekInode(directory.Inode).Encryption;
+        if (mark.Exists && StoredName.KeyOf(name) > mark.Key)
+        {
+            WireWriter writer = Begin(directory);
+            writer.U8((byte)StoredName.KeyOf(name));
+            Run(FileOp.Rekey, writer);
+        }
+    }
+
     private WireWriter Begin(FileHandle handle)
     {
         var writer = new WireWriter(_arguments);
@@ -201,6 +228,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
     {
         var reader = new WireReader(arguments);
         var body = new WireWriter(_result);
-        return run(op, ref reader, Caller.ForReplicas(volume, _context), _context, ref body);
+        Caller caller = Caller.ForReplicas(volume, _context) with { RestoredMark = _mark };
+        return run(op, ref reader, caller, _context, ref body);
     }
 }

@@ -22,6 +22,12 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
     /// <summary>Ancestors that exist stay as they are; missing ones get the snapshot's owner and permissions.</summary>
     public void Descend()
     {
+        uint root = FileHandle.Root.Inode;
+        if (source.PeekInode(root).IsEncrypted != volume.PeekInode(root).IsEncrypted)
+        {
+            client.Fail(Errno.EXDEV);
+            return;
+        }
         ReadOnlySpan<byte> rest = RestoreJobs.PathOf(volume)[Job.PathAt..];
         if (!volume.IsLive(Job.Live) || rest.IndexOf((byte)'/') is not (>= 0 and var slash))
         {
@@ -37,6 +43,11 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
             return;
         }
         client.Fail(volume.PeekInode(live.Inode).IsDirectory ? Errno.Ok : Errno.ENOTDIR);
+        if (!source.PeekInode(number).Encryption.IsAlike(volume.PeekInode(live.Inode).Encryption))
+        {
+            // The names below it would be encrypted for another directory.
+            client.Fail(Errno.EXDEV);
+        }
         if (live == Job.Created)
         {
             files.RestoreAccess(source.PeekInode(number), live);

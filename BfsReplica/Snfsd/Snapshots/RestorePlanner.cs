@@ -77,6 +77,12 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
     {
         ref readonly Inode wanted = ref source.PeekInode(entry.Inode);
         uint kept = Choose(entry.Inode, place);
+        if (kept == 0 && entry.Inode == FileHandle.Root.Inode)
+        {
+            // The whole drive was encrypted since.
+            client.Fail(Errno.EXDEV);
+            return;
+        }
         long content = kept == 0 ? 0 : ContentCostOf(entry.Inode, kept);
         if (!client.IsOk)
         {
@@ -139,7 +145,9 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
     /// <returns>0 if a new one is needed.</returns>
     private uint Choose(uint number, Place place)
     {
-        if (present.IsLive(source.HandleOf(number)) && (place.Occupant == number || MayMove(number, place)))
+        // A directory that was encrypted since cannot become plain again.
+        if (present.IsLive(source.HandleOf(number)) && (place.Occupant == number || MayMove(number, place))
+            && source.PeekInode(number).IsEncrypted == present.PeekInode(number).IsEncrypted)
         {
             return number;
         }

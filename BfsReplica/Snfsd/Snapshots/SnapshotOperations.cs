@@ -100,11 +100,12 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
     }
 
     /// <summary>The search has checked only the names up to the missing one.</summary>
-    private static bool MayRemove(ReadOnlySpan<byte> path, RestoreOptions options)
+    private bool MayRemove(ReadOnlySpan<byte> path, RestoreOptions options)
     {
         foreach (Range part in path.Split((byte)'/'))
         {
-            if (Names.IsDots(path[part]) || Names.Check(path[part]) != Errno.Ok)
+            bool isEncrypted = volume.Has(Feature.Encryption) && StoredName.KeyOf(path[part]) != 0;
+            if (Names.IsDots(path[part]) || (Names.Check(path[part]) != Errno.Ok && !isEncrypted))
             {
                 return false;
             }
@@ -141,7 +142,7 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
             {
                 return Errno.EINVAL;
             }
-            Errno status = directory.IsDirectory ? Names.Check(path[part]) : Errno.ENOTDIR;
+            Errno status = directory.IsDirectory ? Names.Check(directory, path[part]) : Errno.ENOTDIR;
             if (status != Errno.Ok || (number = _snapshotDirectories.Find(directory, path[part])) == 0)
             {
                 return status != Errno.Ok ? status : Errno.ENOENT;

@@ -122,7 +122,7 @@ internal sealed class Directory(Volume volume)
         ulong key = NameHash.KeyOf(name);
         if (directory.IsInline)
         {
-            Span<byte> content = directory.Content;
+            Span<byte> content = directory.ChangeContent();
             if (Leaf.HasRoom(content, name.Length))
             {
                 InsertInto(content, key, name, inode, ref directory);
@@ -175,7 +175,7 @@ internal sealed class Directory(Volume volume)
     private void MoveToBlock(ref Inode directory)
     {
         uint block = NewBlock(ref directory);
-        Span<byte> content = directory.Content;
+        Span<byte> content = directory.ChangeContent();
         content.CopyTo(volume.ChangeBlock(block));
         content.Clear();
         directory.Flags &= ~InodeFlags.Inline;
@@ -301,7 +301,7 @@ internal sealed class Directory(Volume volume)
     {
         if (directory.IsInline)
         {
-            return directory.Content;
+            return directory.ChangeContent();
         }
         bool isIndexed = (directory.Flags & InodeFlags.Indexed) != 0;
         return volume.ChangeBlock(isIndexed ? Walk(directory.Map[0], key).Leaf : directory.Map[0]);
@@ -346,7 +346,7 @@ internal sealed class Directory(Volume volume)
         if (!directory.IsInline)
         {
             FreeTree(directory.Map[0], (directory.Flags & InodeFlags.Indexed) != 0, 0, ref directory);
-            Span<byte> content = directory.Content;
+            Span<byte> content = directory.ChangeContent();
             content.Clear();
             directory.Flags = (directory.Flags & ~InodeFlags.Indexed) | InodeFlags.Inline;
         }

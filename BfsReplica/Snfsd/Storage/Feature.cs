@@ -131,6 +131,9 @@ internal enum Feature
 
     /// <summary>The administrators can make the drive read-only.</summary>
     Seals = BfsCore.FileProtocol.SealCommand.FirstVersion,
+
+    /// <summary>Directories may be encrypted; see <c>EncryptionRules</c>.</summary>
+    Encryption = 9,
 }
 
 /// <summary>

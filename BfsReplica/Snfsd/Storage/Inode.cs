@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
@@ -56,6 +57,9 @@ internal enum InodeFlags : uint
     /// was locked, several clients have.
     /// </summary>
     ChangedByOthers = 32_768,
+
+    /// <summary>The inode has an <see cref="Inode.Encryption"/>.</summary>
+    Encrypted = 1u << 31,
 }
 
 /// <summary>The pointers with which a <see cref="BlockMap"/> begins; a directory's root is the first word.</summary>
@@ -79,6 +83,8 @@ internal struct Inode
     private const int ContentAt = SizeBytes - InlineBytes;
     private const int MapBytes = BlockMap.MaxRootWords * sizeof(uint);
     private const int ChunksAt = ContentAt + MapBytes;
+    private const int MarkAt = ContentAt + FileRules.EncryptedInlineBytes;
+    private const ushort LockedByMask = 0x7fff;
 
     /// <summary>Bytes of content that fit in the inode itself.</summary>
     public const int InlineBytes = FileRules.InlineBytes;
@@ -122,11 +128,8 @@ internal struct Inode
     [FieldOffset(72)] public uint Freed;
     [FieldOffset(76)] public InodeFlags Flags;
 
-    /// <summary>
-    /// One more than the index of the client that last took a lock on it; 0: none has since version 8. It shares the
-    /// upper half of <see cref="Flags"/>.
-    /// </summary>
-    [FieldOffset(78)] public ushort LockedBy;
+    /// <summary>The upper half of <see cref="Flags"/>: <see cref="LockedBy"/>, below one more flag.</summary>
+    [FieldOffset(78)] private ushort _lockedBy;
 
     /// <summary>
     /// Of an orphan or a reserved inode: the index of its client plus one. Of a retained file: a value above all
@@ -147,7 +150,14 @@ internal struct Inode
     /// <summary><see cref="ChangedBy"/> below <see cref="Mark"/>. All ones: several clients, and no mark.</summary>
     [FieldOffset(92)] private uint _clients;
     [FieldOffset(ContentAt)] public MapRoots Map;
-    [FieldOffset(ContentAt)] public InlineContent Content;
+    [FieldOffset(ContentAt)] private InlineContent _content;
+
+    // The mark of an encrypted inode takes the end of the content, which no map reaches.
+    [FieldOffset(MarkAt)] private ulong _salt;
+    [FieldOffset(MarkAt + 8)] private uint _keyring;
+    [FieldOffset(MarkAt + 12)] private byte _firstKey;
+    [FieldOffset(MarkAt + 13)] private byte _key;
+    [FieldOffset(MarkAt + 14)] private byte _isRoot;
 
     /// <summary>Of a regular file that is not inline: a wide map, laid out by <c>ChunkWindows</c>.</summary>
     [FieldOffset(ChunksAt)] public MapRoots ChunkMap;
@@ -185,6 +195,41 @@ internal struct Inode
     {
         readonly get => _mode;
         set => _mode = (ushort)value;
+    }
+
+    /// <summary>
+    /// One more than the index of the client that last took a lock on it; 0: none has since version 8.
+    /// </summary>
+    public ushort LockedBy
+    {
+        readonly get => (ushort)(_lockedBy & LockedByMask);
+        set => _lockedBy = (ushort)((_lockedBy & ~LockedByMask) | value);
+    }
+
+    public readonly bool IsEncrypted => (Flags & InodeFlags.Encrypted) != 0;
+
+    /// <summary>The default for a plain inode.</summary>
+    public readonly EncryptionMark Encryption =>
+        IsEncrypted ? new EncryptionMark(_keyring, _salt, _firstKey, _key, _isRoot != 0) : default;
+
+    /// <summary>The most content that is stored in this inode.</summary>
+    public readonly int InlineLimit => FileRules.InlineBytesOf(IsEncrypted);
+
+    [UnscopedRef]
+    public readonly ReadOnlySpan<byte> Content => ((ReadOnlySpan<byte>)_content)[..InlineLimit];
+
+    [UnscopedRef]
+    public Span<byte> ChangeContent() => ((Span<byte>)_content)[..InlineLimit];
+
+    /// <summary>For an inode that is empty, or encrypted already. The default changes nothing.</summary>
+    public void SetEncryption(in EncryptionMark mark)
+    {
+        if (mark.Exists)
+        {
+            Flags |= InodeFlags.Encrypted;
+            (_salt, _keyring, _firstKey, _key) = (mark.Salt, mark.Keyring, mark.FirstKey, mark.Key);
+            _isRoot = mark.IsRoot ? (byte)1 : (byte)0;
+        }
     }
 
     /// <summary>The block of extended attributes, if any; not counted in <see cref="Blocks"/>.</summary>
@@ -291,6 +336,7 @@ internal struct Inode
         (Mode & ModeBits.TypeMask) is ModeBits.Fifo or ModeBits.CharDevice or ModeBits.Directory or ModeBits.BlockDevice
             or ModeBits.Regular or ModeBits.Symlink or ModeBits.Socket
         && LockedBy <= (IsRegular ? Volume.MaxClients : 0)
-        && (IsDirectory || !IsInline || Size <= InlineBytes)
+        && (IsDirectory || !IsInline || Size <= (ulong)InlineLimit)
+        && (!IsEncrypted || (_firstKey > 0 && _firstKey <= _key && _key <= KeyringLayout.MaxEntries))
         && (OrphanOwner == 0 || Nlink == 0);
 }

@@ -16,7 +16,14 @@ internal static class Leaf
 
     public const int MinEntryBytes = EntryHeaderBytes + 1;
 
+    
+    /// <summary>
+    /// Of a plain name. An encrypted one may be longer, but displaces fewer entries, because none beside it is short.
+    /// </summary>
     public const int MaxEntryBytes = EntryHeaderBytes + BfsCore.FileProtocol.FileLimits.MaxNameBytes;
+
+    /// <summary>The ninth bit of a name's length, which only encrypted names need. Keys have 62 bits.</summary>
+    private const ulong LongName = 1UL << 63;
 
     public static int Count(ReadOnlySpan<byte> leaf) => BinaryPrimitives.ReadUInt16LittleEndian(leaf);
 
@@ -24,15 +31,18 @@ internal static class Leaf
     public static int Used(ReadOnlySpan<byte> leaf) =>
         Math.Max(HeaderBytes, (int)BinaryPrimitives.ReadUInt16LittleEndian(leaf[2..]));
 
-    public static ulong Key(ReadOnlySpan<byte> leaf, int at) => BinaryPrimitives.ReadUInt64LittleEndian(leaf[at..]);
+    public static ulong Key(ReadOnlySpan<byte> leaf, int at) =>
+        BinaryPrimitives.ReadUInt64LittleEndian(leaf[at..]) & ~LongName;
 
     public static uint Inode(ReadOnlySpan<byte> leaf, int at) =>
         BinaryPrimitives.ReadUInt32LittleEndian(leaf[(at + 8)..]);
 
     public static ReadOnlySpan<byte> Name(ReadOnlySpan<byte> leaf, int at) =>
-        leaf.Slice(at + EntryHeaderBytes, leaf[at + 12]);
+        leaf.Slice(at + EntryHeaderBytes, NameBytes(leaf, at));
 
-    public static int Next(ReadOnlySpan<byte> leaf, int at) => at + EntryHeaderBytes + leaf[at + 12];
+    public static int Next(ReadOnlySpan<byte> leaf, int at) => at + EntryHeaderBytes + NameBytes(leaf, at);
+
+    private static int NameBytes(ReadOnlySpan<byte> leaf, int at) => leaf[at + 12] | ((leaf[at + 7] >> 7) << 8);
 
     /// <summary>
     /// Whether a possibly damaged leaf has a complete entry at an offset. If not, the rest is unreadable.
@@ -83,7 +93,7 @@ internal static class Leaf
         int used = Used(leaf);
         int size = EntryHeaderBytes + name.Length;
         leaf[at..used].CopyTo(leaf[(at + size)..]);
-        BinaryPrimitives.WriteUInt64LittleEndian(leaf[at..], key);
+        BinaryPrimitives.WriteUInt64LittleEndian(leaf[at..], name.Length > byte.MaxValue ? key | LongName : key);
         SetInode(leaf, at, inode);
         leaf[at + 12] = (byte)name.Length;
         name.CopyTo(leaf[(at + EntryHeaderBytes)..]);
