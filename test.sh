@@ -43,6 +43,7 @@ install_tools() {
   need setcap libcap2-bin
   [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3
+  python3 -c 'import cryptography' 2>/dev/null || missing+=(python3-cryptography) # Decrypts a rescued archive.
   need nft nftables
   need spin spin
   need xz xz-utils

@@ -2,7 +2,7 @@ using BfsCore.Hosting;
 using BfsReplica.Commands;
 using BfsReplica.Snfsd;
 
-if (args is [InspectionProgram.Verb, ..])
+if (args is [InspectionProgram.Verb or InspectionProgram.DecryptingVerb, ..])
 {
     return InspectionProgram.Run(args);
 }

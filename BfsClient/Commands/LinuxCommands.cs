@@ -2,6 +2,7 @@ using System.CommandLine;
 using BfsClient.Commands.Clients;
 using BfsClient.Commands.Cluster;
 using BfsClient.Commands.Doctor;
+using BfsClient.Commands.Encrypting;
 using BfsClient.Commands.Events;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
@@ -21,7 +22,7 @@ internal static class LinuxCommands
     private static readonly string[] s_names =
     [
         "cluster", "replica", "client", "quota", "recover", "recoveries", "service", "doctor", "metrics", "bench",
-        "administrator", "sign", "invitation", "fsck", "rescue", "rewrite", "events",
+        "administrator", "sign", "invitation", "fsck", "rescue", "rewrite", "events", "encryption",
     ];
 
     /// <summary>The commands; on other systems, placeholders that explain their absence.</summary>
@@ -34,6 +35,7 @@ internal static class LinuxCommands
             MountHelperCommands.Unmount(),
             AdministratorCommands.Create(), SignCommand.Create(), InvitationCommands.Create(),
             OfflineCommands.Fsck(), OfflineCommands.Rescue(), RewriteCommand.Create(), EventsCommand.Create(),
+            EncryptionCommands.Create(),
         ]
         : s_names.Select(Missing);
 

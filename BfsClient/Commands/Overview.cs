@@ -12,7 +12,8 @@ internal static class Overview
             ("unmount", "Unmount it, once all writes are at the replicas (also: umount)"),
             ("snapshot", "Take, compare and restore snapshots"),
             ("quota", "Limit the space of users and directories"),
-            ("rewrite", "Convert existing large files to copies, or code them")]),
+            ("encryption", "Encrypt directories, and grant them to machines"),
+            ("rewrite", "Convert existing files to copies, code them, or give them a new key")]),
         ("Set up a cluster", [
             ("cluster", "Create, start, stop, tune or enlarge a cluster"),
             ("join", "Make this machine a replica or a client"),

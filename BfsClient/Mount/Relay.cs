@@ -52,6 +52,7 @@ public sealed class Relay : IDisposable
         MountStackOptions files = MountStackOptions.For(options.Mount, self, ReleasedLease.Of(invoker)) with
         {
             Rights = options.Rights,
+            Key = options.Key,
             SilenceSeconds = options.SilenceSeconds,
             Rollbacks = cluster?.Rollbacks,
             RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
@@ -266,6 +267,7 @@ public sealed class Relay : IDisposable
             Errno.ENOENT when _options.Mount.Snapshot is { } name =>
                 $"the drive has no snapshot named '{name}'; bfs snapshot list shows those that it has",
             Errno.ENOTDIR => $"the drive has no directory {MountedPath}; make it first. Symbolic links do not count",
+            Errno.ENOKEY => $"{MountedPath} is below an encrypted directory, for which this client has no grant",
             Errno.EPERM => $"you may not search the directories above {MountedPath} on the drive",
             Errno.EACCES => "the replicas refuse this client: it was revoked, or its key is another one's (bfs client "
                 + "list, on the administrator's machine)",

@@ -1,5 +1,6 @@
 using System.Formats.Tar;
 using System.Text.Json;
+using BfsCore.FileEncryption;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Rescue;
@@ -14,11 +15,13 @@ internal sealed class Rescued
     {
     }
 
-    public Rescued(string[] directories, long? through = null, string? snapshot = null, ScratchSpace? scratch = null)
+    public Rescued(string[] directories, long? through = null, string? snapshot = null, ScratchSpace? scratch = null,
+        RecoveryKey[]? keys = null)
     {
         var output = new Output();
-        Report = Inspection.Rescue(Options(directories[0], through, scratch) with { Others = directories[1..] },
-            snapshot, output, new Progress());
+        OfflineOptions options = Options(directories[0], through, scratch);
+        Report = Inspection.Rescue(options with { Others = directories[1..], RecoveryKeys = keys ?? [] }, snapshot,
+            output, new Progress());
         Archive = output.Bytes;
     }
 

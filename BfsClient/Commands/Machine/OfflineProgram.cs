@@ -49,11 +49,20 @@ internal static class OfflineProgram
             : replicas;
 
     /// <param name="captures">Its standard output is returned instead of shown.</param>
-    public static (int Status, string Output) Run(string[] arguments, bool captures = false)
+    /// <param name="input">Its standard input; null for this program's.</param>
+    public static (int Status, string Output) Run(string[] arguments, bool captures = false, string? input = null)
     {
         string[] program = Programs.Command(Path.Combine(Programs.ReplicaSource, InstalledProgram.EntryFile));
-        using Process child = Process.Start(
-            new ProcessStartInfo(program[0], [program[1], .. arguments]) { RedirectStandardOutput = captures })!;
+        using Process child = Process.Start(new ProcessStartInfo(program[0], [program[1], .. arguments])
+        {
+            RedirectStandardOutput = captures,
+            RedirectStandardInput = input is not null,
+        })!;
+        if (input is not null)
+        {
+            child.StandardInput.Write(input);
+            child.StandardInput.Close();
+        }
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => child.Kill());
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => child.Kill());
         string output = captures ? child.StandardOutput.ReadToEnd() : "";

@@ -76,6 +76,7 @@ internal static class RelayProcess
                 Users = self.AllowedUids,
                 Rights = self.RootSquash || self.IsLimited || self.IsConfined ? self : null,
                 SilenceSeconds = self.SilenceSeconds,
+                Key = new(self.PublicKey.ToArray(), signer) { BeforeUnlock = CoreDumps.ExcludeMemory },
             };
             using var relay = new Relay(invoker, loop, options)
             {

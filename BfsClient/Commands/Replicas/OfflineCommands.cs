@@ -5,6 +5,7 @@ using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
+using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Chunks;
@@ -84,11 +85,16 @@ internal sealed class OfflineCommands
                 """);
         command.Add(output);
         command.Add(snapshot);
+        Option<bool> decrypt = new("--decrypt")
+        {
+            Description = "Write encrypted directories as plaintext; reads their recovery keys from standard input",
+        };
+        command.Add(decrypt);
         command.SetAction(parsed =>
         {
             string[] directories = DirectoriesOf(Cli.Directory(parsed), parsed.GetValue(replicas) ?? []);
             return shared.Run(parsed, directories, CheckOutput(parsed.GetValue(output)!, directories),
-                CheckSnapshot(parsed.GetValue(snapshot)));
+                CheckSnapshot(parsed.GetValue(snapshot)), parsed.GetValue(decrypt) ? RecoveryKeyInput.ReadAll() : null);
         });
         return command;
     }
@@ -159,7 +165,8 @@ internal sealed class OfflineCommands
         }
     }
 
-    private int Run(ParseResult parsed, string[] directories, string output, string snapshot)
+    private int Run(ParseResult parsed, string[] directories, string output, string snapshot,
+        List<RecoveryKey>? keys = null)
     {
         if (parsed.GetValue(_through) < 0)
         {
@@ -167,11 +174,11 @@ internal sealed class OfflineCommands
         }
         (int status, _) = OfflineProgram.Run(
         [
-            "inspect", directories[0], Cli.Directory(parsed).Path,
+            keys is null ? "inspect" : "decrypt", directories[0], Cli.Directory(parsed).Path,
             OfflineProgram.Scratch(parsed.GetValue(_scratch), directories),
             parsed.GetValue(_through)?.ToString(CultureInfo.InvariantCulture) ?? "",
             parsed.GetValue(_json) ? "json" : "text", output, snapshot, .. directories[1..],
-        ]);
+        ], input: keys is null ? null : string.Join('\n', keys.Select(key => key.ToText())));
         return status <= HighestStatus ? status : throw new CommandException(
             $"reading {string.Join(", ", directories)} ended with status {status}"
             + (output.Length > 0 ? ", and the archive is incomplete" : "")

@@ -33,7 +33,8 @@ internal sealed unsafe class FileRewriter
     /// <summary>Prepares the mount that has this file or directory.</summary>
     /// <returns>How many fragments yield a chunk in its drive's layout.</returns>
     /// <exception cref="CommandException">Nothing there can be rewritten.</exception>
-    public static int Begin(TreeEntry root)
+    /// <param name="mayKeepPages">A drive that keeps its data in pages gives 0, and no error.</param>
+    public static int Begin(TreeEntry root, bool mayKeepPages = false)
     {
         int descriptor = root.Open();
         if (descriptor < 0)
@@ -51,7 +52,7 @@ internal sealed unsafe class FileRewriter
         Native.Close(descriptor);
         if (result < 0)
         {
-            throw Stopped(root.Path, error);
+            return mayKeepPages && error == Errno.EOPNOTSUPP ? 0 : throw Stopped(root.Path, error);
         }
         if (result == 0)
         {
@@ -102,6 +103,7 @@ internal sealed unsafe class FileRewriter
             {
                 Errno.EBUSY => "it keeps changing; run this again when it is not being written",
                 Errno.EPERM => "only its owner or root may rewrite it, and not while chattr protects it",
+                Errno.ENOKEY => "this machine has no key for it (bfs encryption list)",
                 _ => Native.ErrorText((int)error),
             });
         }

@@ -21,6 +21,14 @@ internal sealed record TreeEntry(int Directory, byte[] Name, string Path, Native
         Native.OpenCloseOnExec | Native.OpenNonBlocking | (FollowsLink ? 0 : Native.OpenNoFollow));
 }
 
+/// <summary>What a walk visits in a directory.</summary>
+internal enum Descent
+{
+    None,
+    Directories,
+    All,
+}
+
 /// <summary>
 /// Visits the regular files at or below a path, on its file system only. Names are bytes, and need not be UTF-8. No
 /// listing of a drive shows its snapshots.
@@ -30,6 +38,9 @@ internal sealed unsafe class FileTree
 {
     /// <summary>Where struct dirent of 64-bit Linux has its name.</summary>
     private const int NameOffset = 19;
+
+    /// <summary>Its type, and the values of that for which the entry may be a directory.</summary>
+    private const int TypeOffset = 18, UnknownType = 0, DirectoryType = 4;
 
     /// <exception cref="CommandException">The path is no regular file or directory.</exception>
     public FileTree(string path)
@@ -48,7 +59,9 @@ internal sealed unsafe class FileTree
     public TreeEntry Root { get; }
 
     /// <param name="fail">Gets each path that cannot be examined or listed.</param>
-    public void Walk(Action<TreeEntry> visit, Action<string, Errno> fail) => Walk(Root, visit, fail);
+    /// <param name="enter">Gets each directory before it is listed.</param>
+    public void Walk(Action<TreeEntry> visit, Action<string, Errno> fail, Func<TreeEntry, Descent>? enter = null) =>
+        Walk(Root, visit, fail, enter ?? (_ => Descent.All));
 
     private static Errno LastError => (Errno)Marshal.GetLastPInvokeError();
 
@@ -60,7 +73,8 @@ internal sealed unsafe class FileTree
             ? null : new TreeEntry(directory, terminated, path, status);
     }
 
-    private void Walk(TreeEntry entry, Action<TreeEntry> visit, Action<string, Errno> fail)
+    private void Walk(TreeEntry entry, Action<TreeEntry> visit, Action<string, Errno> fail,
+        Func<TreeEntry, Descent> enter)
     {
         if (entry.Status.Device != Root.Status.Device)
         {
@@ -72,12 +86,18 @@ internal sealed unsafe class FileTree
         }
         else if (entry.Type == ModeBits.Directory)
         {
-            WalkDirectory(entry, visit, fail);
+            WalkDirectory(entry, visit, fail, enter);
         }
     }
 
-    private void WalkDirectory(TreeEntry directory, Action<TreeEntry> visit, Action<string, Errno> fail)
+    private void WalkDirectory(TreeEntry directory, Action<TreeEntry> visit, Action<string, Errno> fail,
+        Func<TreeEntry, Descent> enter)
     {
+        Descent descent = enter(directory);
+        if (descent == Descent.None)
+        {
+            return;
+        }
         int descriptor = directory.Open();
         nint listing = descriptor < 0 ? 0 : Native.OpenListing(descriptor);
         if (listing == 0)
@@ -91,14 +111,15 @@ internal sealed unsafe class FileTree
             for (byte* next = Native.ReadListing(listing); next is not null; next = Native.ReadListing(listing))
             {
                 ReadOnlySpan<byte> name = MemoryMarshal.CreateReadOnlySpanFromNullTerminated(next + NameOffset);
-                if (name.SequenceEqual("."u8) || name.SequenceEqual(".."u8))
+                if (name.SequenceEqual("."u8) || name.SequenceEqual(".."u8)
+                    || (descent == Descent.Directories && next[TypeOffset] is not (UnknownType or DirectoryType)))
                 {
                     continue;
                 }
                 string path = $"{directory.Path.TrimEnd('/')}/{PrintableName.Of(name)}";
                 if (Find(descriptor, name, path) is { } child)
                 {
-                    Walk(child, visit, fail);
+                    Walk(child, visit, fail, enter);
                 }
                 else
                 {

@@ -14,9 +14,10 @@ internal static class RewriteCommand
             Description = "Files on a mounted drive; a directory stands for all files below it",
             Arity = ArgumentArity.OneOrMore,
         };
-        Command command = new Command("rewrite", "Store existing large files as \"bfs cluster set data\" says, while "
-            + "they are in use. Content and modification times stay. After an interruption, run it again. Exits "
-            + "with 1 if it has left files as they were.") { paths }.WithExamples("""
+        Command command = new Command("rewrite", "Store existing large files as \"bfs cluster set data\" says, and "
+            + "encrypted ones under their newest key, while they are in use. Content and modification times stay. "
+            + "After an interruption, run it again. Exits with 1 if it has left files as they were.")
+        { paths }.WithExamples("""
             bfs rewrite ~/bfs
             bfs rewrite ~/bfs/videos ~/bfs/disk.img
             """);
@@ -26,16 +27,25 @@ internal static class RewriteCommand
 
     private static int Rewrite(FileTree[] trees)
     {
-        int[] layouts = [.. trees.Select(tree => tree.Root).DistinctBy(root => root.Status.Device)
-            .Select(FileRewriter.Begin).Distinct()];
         var rewriter = new FileRewriter();
+        int[] layouts;
+        long moved;
         try
         {
-            Run(trees, rewriter);
+            // New keys come first, because their blocks go to pages.
+            KeyMover keys = MoveKeys(trees, rewriter);
+            moved = keys.Moved;
+            var byDevice = trees.Select(tree => tree.Root).DistinctBy(root => root.Status.Device)
+                .ToDictionary(root => root.Status.Device, root => FileRewriter.Begin(root, keys.HasMetEncryption));
+            layouts = [.. byDevice.Values.Where(layout => layout > 0).Distinct()];
+            Run([.. trees.Where(tree => byDevice[tree.Root.Status.Device] > 0)], rewriter);
         }
         finally
         {
-            rewriter.Problems.ForEach(problem => Output.Warn($"not rewritten: {problem}"));
+            foreach (string problem in rewriter.Problems.Distinct())
+            {
+                Output.Warn($"not rewritten: {problem}");
+            }
         }
         string layout = layouts switch
         {
@@ -43,11 +53,28 @@ internal static class RewriteCommand
             [_] => " coded",
             _ => "",
         };
+        if (moved > 0)
+        {
+            Output.Say($"moved {moved} of the files and directories to the newest key. Snapshots keep them under the "
+                + "earlier keys until they are deleted");
+        }
+        if (moved > 0 && rewriter.RewrittenBytes == 0)
+        {
+            return rewriter.Problems.Count == 0 ? 0 : 1;
+        }
         Output.Say(rewriter.RewrittenBytes == 0 ? "nothing was rewritten"
             : $"stored {ByteSize.Text(rewriter.RewrittenBytes)} of {rewriter.RewrittenFiles} "
                 + $"file{(rewriter.RewrittenFiles == 1 ? "" : "s")}{layout}. Snapshots keep the former data, and its "
                 + "space, until they are deleted");
         return rewriter.Problems.Count == 0 ? 0 : 1;
+    }
+
+    private static KeyMover MoveKeys(FileTree[] trees, FileRewriter rewriter)
+    {
+        using var status = new StatusLine("looking for encrypted files");
+        KeyMover keys = new(rewriter.NoteFailure, path => status.Text = $"checking keys: {path}");
+        Array.ForEach(trees, keys.Move);
+        return keys;
     }
 
     private static void Run(FileTree[] trees, FileRewriter rewriter)

@@ -85,6 +85,7 @@ internal static class SnapshotErrors
         Errno.ENOTDIR => "a name above PATH is no directory now. Restore that name",
         Errno.EPERM => "the directory above PATH is immutable or append-only. Clear that flag with chattr, or restore "
             + "that directory",
+        Errno.EXDEV => "the drive was encrypted after the snapshot was taken. Copy the files from .snapshots",
         _ => "the replicas have refused the restore; see \"bfs status\"",
     };
 
@@ -97,6 +98,8 @@ internal static class SnapshotErrors
             + "command again",
         Errno.ESTALE => "the restore has stopped, because its snapshot was deleted. Restore another one",
         Errno.ENOTDIR => "the restore has stopped, because a name above PATH is no directory now. Restore that name",
+        Errno.EXDEV => "the restore has stopped, because a directory above PATH is not encrypted as in the snapshot. "
+            + "Restore that directory, or copy the files from .snapshots",
         _ => "the restore has stopped. \"bfs snapshot diff\" shows what is left; run the command again, or copy those "
             + "files from .snapshots",
     };

@@ -76,7 +76,8 @@ internal static class SnapshotRestoreCommand
         {
             OfOtherSnapshots = drive.MountPointsOfSnapshotsBut(source.Name),
         };
-        string path = typed is null ? "" : paths.Parse(typed, list.IsHidden ? null : source.Name);
+        string path = typed is null ? ""
+            : EncryptedPath.Translate(drive, source, paths.Parse(typed, list.IsHidden ? null : source.Name));
         if (snapshots.Report() is null)
         {
             CheckWithoutPlan(drive, source, path, caution);

@@ -16,8 +16,11 @@ internal static class PublicKeyText
     public static string Of(ReadOnlySpan<byte> point) => PastedText.Encode(Prefix, point);
 
     /// <summary>Short enough to read out on the telephone: five groups of four hexadecimal digits.</summary>
-    public static string Fingerprint(ReadOnlySpan<byte> point) => string.Join('-',
-        Convert.ToHexStringLower(SHA256.HashData(point), 0, FingerprintBytes).Chunk(4).Select(g => new string(g)));
+    public static string Fingerprint(ReadOnlySpan<byte> point) => FingerprintOfDigest(SHA256.HashData(point));
+
+    /// <param name="digest">The beginning of the key's SHA-256.</param>
+    public static string FingerprintOfDigest(byte[] digest) => string.Join('-',
+        Convert.ToHexStringLower(digest, 0, FingerprintBytes).Chunk(4).Select(g => new string(g)));
 
     /// <summary>Also reads the base64 of cluster.json.</summary>
     /// <exception cref="CommandException">It is no valid key.</exception>

@@ -39,8 +39,20 @@ internal sealed class CacheUpdater(ClientCache cache)
     /// <param name="maxFileBytes">A file that grows beyond this is evicted.</param>
     public void Write(CachedInode inode, ulong offset, ReadOnlySpan<byte> bytes, bool appends, int maxFileBytes)
     {
-        inode.NoteWrite(_inodes.NextMutation(), bytes.Length);
+        NoteWrite(inode, bytes.Length);
+        StoreWritten(inode, offset, bytes, appends, maxFileBytes);
+    }
+
+    /// <summary>The first half of <see cref="Write"/>.</summary>
+    public void NoteWrite(CachedInode inode, int bytes)
+    {
+        inode.NoteWrite(_inodes.NextMutation(), bytes);
         Updates.Post(default);
+    }
+
+    /// <summary>The second half, which an encrypted file's data gets when it is sent.</summary>
+    public void StoreWritten(CachedInode inode, ulong offset, ReadOnlySpan<byte> bytes, bool appends, int maxFileBytes)
+    {
         if (inode.Data is not { } data)
         {
             return;
@@ -96,11 +108,12 @@ internal sealed class CacheUpdater(ClientCache cache)
         {
             first.EndReshape();
         }
-        if (status != Errno.Ok && mutation.Op is FileOp.Write or FileOp.WriteParts or FileOp.Attach)
+        if (status != Errno.Ok && mutation.Op is FileOp.Write or FileOp.WriteParts or FileOp.Attach
+            or FileOp.WriteBlocks)
         {
             _data.Invalidate(first);
         }
-        if (status == Errno.EDQUOT && mutation.Op is not (FileOp.WriteParts or FileOp.Rename))
+        if (status == Errno.EDQUOT && mutation.Op is not (FileOp.WriteParts or FileOp.WriteBlocks or FileOp.Rename))
         {
             // Nothing changed. A program that keeps retrying must not keep the directory uncached for others.
             first.EndUnchanged(number);
@@ -133,7 +146,8 @@ internal sealed class CacheUpdater(ClientCache cache)
     {
         CreateMutation => !mutation.Result.Existed && mutation.Result.Created.Uid == 0,
         // The attributes are those of the file, or of the directory that lost a name.
-        { Op: FileOp.Write or FileOp.WriteParts } or SetAttrMutation or RemoveMutation or RenameMutation =>
+        { Op: FileOp.Write or FileOp.WriteParts or FileOp.WriteBlocks } or SetAttrMutation or RemoveMutation
+            or RenameMutation =>
             AccessCache.DeniesSquashedWrite(mutation.Result.First),
         _ => false,
     };

@@ -127,7 +127,9 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
         _cold.Clear();
     }
 
-    public PathSnapshot SnapshotPaths() => new(_inodes.Values);
+    public PathSnapshot SnapshotPaths() => new(_inodes.Values, DecryptName);
+
+    public NameDecryption? DecryptName { get; set; }
 
     private static int MaxFilesFor(int maxInodes) =>
         (int)Math.Clamp(s_filesForMemory, maxInodes, (long)ColdPerInode * maxInodes);

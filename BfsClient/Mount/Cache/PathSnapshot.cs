@@ -3,6 +3,9 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Cache;
 
+/// <returns>Null if the name cannot be decrypted.</returns>
+internal delegate byte[]? NameDecryption(FileHandle directory, EncryptionMark mark, ReadOnlyMemory<byte> stored);
+
 /// <summary>The paths at which this mount last saw files, for the log. They may be stale.</summary>
 internal sealed class PathSnapshot
 {
@@ -15,11 +18,19 @@ internal sealed class PathSnapshot
     private readonly Dictionary<ulong, (ulong Parent, ReadOnlyMemory<byte> Name)> _parents =
         new(HandleComparer.Instance);
 
-    public PathSnapshot(IEnumerable<CachedInode> files)
+    private readonly Dictionary<ulong, EncryptionMark> _marks = new(HandleComparer.Instance);
+    private readonly NameDecryption? _decrypt;
+
+    public PathSnapshot(IEnumerable<CachedInode> files, NameDecryption? decrypt = null)
     {
+        _decrypt = decrypt;
         int left = MaxDentries;
         foreach (CachedInode file in files)
         {
+            if (file.Last.IsEncrypted && FileTypes.IsDirectory(file.Last))
+            {
+                _marks[file.Handle.Packed] = file.Last.Encryption;
+            }
             if (file.LastDentries is { } dentries && dentries.Count <= left)
             {
                 left -= dentries.Count;
@@ -40,12 +51,12 @@ internal sealed class PathSnapshot
     /// <param name="name">An entry of the directory; empty for the path of the file itself.</param>
     public string PathOf(FileHandle file, ReadOnlySpan<byte> name = default)
     {
-        List<string> names = name.Length > 0 ? [PrintableName.Of(name)] : [];
+        List<string> names = name.Length > 0 ? [TextOf(file.Packed, name.ToArray())] : [];
         ulong at = file.Packed;
         while (at != FileHandle.Root.Packed && names.Count < MaxDepth
             && _parents.TryGetValue(at, out (ulong Parent, ReadOnlyMemory<byte> Name) place))
         {
-            names.Add(PrintableName.Of(place.Name.Span));
+            names.Add(TextOf(place.Parent, place.Name));
             at = place.Parent;
         }
         if (at != FileHandle.Root.Packed)
@@ -55,4 +66,9 @@ internal sealed class PathSnapshot
         names.Reverse();
         return (at == FileHandle.Root.Packed ? "/" : "") + string.Join('/', names);
     }
+
+    private string TextOf(ulong directory, ReadOnlyMemory<byte> name) =>
+        _marks.TryGetValue(directory, out EncryptionMark mark)
+        && _decrypt?.Invoke(FileHandle.Unpack(directory), mark, name) is { } plain
+            ? PrintableName.Of(plain) : PrintableName.Of(name.Span);
 }

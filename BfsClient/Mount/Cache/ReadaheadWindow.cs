@@ -7,7 +7,8 @@ namespace BfsClient.Mount.Cache;
 /// every part. The kernel reads ahead too, but no more than 128 KiB unless root mounts.
 /// </summary>
 /// <param name="ttlMicros">How long a part is valid after its request.</param>
-internal sealed class ReadaheadWindow(long ttlMicros)
+/// <param name="overlapBytes">A sequential read may begin so far back: both reads need an encrypted block.</param>
+internal sealed class ReadaheadWindow(long ttlMicros, int overlapBytes = 0)
 {
     /// <summary>The maximum window: the bandwidth-delay product of the longest path.</summary>
     private const int MaxBytes = 4 << 20;
@@ -59,7 +60,7 @@ internal sealed class ReadaheadWindow(long ttlMicros)
     public List<Part> Begin(CachedInode file, ulong offset, int count, long nowMicros)
     {
         bool keepsUp = _reading++ > 0 || nowMicros - _endedMicros < _tookMicros;
-        if (offset != _next || (_parts.TryPeek(out Part? oldest) && !oldest.IsValid(file)))
+        if ((offset != _next && offset != NextStart) || (_parts.TryPeek(out Part? oldest) && !oldest.IsValid(file)))
         {
             Drop();
         }
@@ -70,7 +71,7 @@ internal sealed class ReadaheadWindow(long ttlMicros)
         _wantedBytes = 3 * _timelyBytes < 2L * count ? 0 : (int)Math.Min(_wantedBytes, _timelyBytes);
         _next = offset + (ulong)count;
         List<Part> parts = [.. _parts.TakeWhile(p => p.Offset < _next)];
-        while (_parts.TryPeek(out Part? first) && first.End <= _next)
+        while (_parts.TryPeek(out Part? first) && first.End <= NextStart)
         {
             _parts.Dequeue();
         }
@@ -78,7 +79,10 @@ internal sealed class ReadaheadWindow(long ttlMicros)
     }
 
     /// <summary>The offset of the next part to request; null if the window is full.</summary>
-    public ulong? NextWanted => Math.Max(_end, _next) is var next && next < _next + (ulong)_wantedBytes ? next : null;
+    public ulong? NextWanted => Math.Max(_end, NextStart) is var next && _wantedBytes > 0
+        && next < _next + (ulong)_wantedBytes ? next : null;
+
+    private ulong NextStart => _next - Math.Min(_next, (ulong)overlapBytes);
 
     public void Add(Part part)
     {

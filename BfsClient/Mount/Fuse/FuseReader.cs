@@ -39,11 +39,13 @@ internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
         return name;
     }
 
-    /// <summary>The name of a directory entry.</summary>
+    /// <summary>
+    /// The name of a directory entry. Only a stored name, shown without the key, may exceed 255 bytes.
+    /// </summary>
     public ReadOnlySpan<byte> FileName()
     {
         ReadOnlySpan<byte> name = Name();
-        Require(name.Length <= FileLimits.MaxNameBytes, Errno.ENAMETOOLONG);
+        Require(name.Length <= StoredName.MaxBytes, Errno.ENAMETOOLONG);
         return name;
     }
 

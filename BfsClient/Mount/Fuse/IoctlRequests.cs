@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;
 
-/// <summary>The flags of files, for chattr(1) and lsattr(1), and the ioctls of "bfs quota" and "bfs rewrite".</summary>
+/// <summary>The flags of files, for chattr(1) and lsattr(1), and the ioctls of the commands.</summary>
 internal sealed class IoctlRequests(FileOperations files, RequestTable requests, HandleTable handles)
 {
     private const uint GetFlags = 0x8008_6601;
@@ -38,10 +38,16 @@ internal sealed class IoctlRequests(FileOperations files, RequestTable requests,
         {
             return BeginRewriteAsync(request);
         }
-        if (call.Command == RewriteCalls.Step)
+        if (EncryptionCalls.Includes(call.Command))
+        {
+            byte[] arguments = reader.Bytes(reader.Take<ushort>()).ToArray();
+            return reader.Ok ? EncryptionCallAsync(request, call.Command, arguments) : default;
+        }
+        if (call.Command is RewriteCalls.Step or RewriteCalls.StepKeys)
         {
             (OpenFile file, ulong offset) = (handles.Require(call.FileHandle, ref reader), reader.Take<ulong>());
-            return reader.Ok ? RewriteAsync(request, file, offset) : default;
+            return reader.Ok ? RewriteAsync(request, call.Command == RewriteCalls.Step
+                ? files.RewriteAsync(file, offset, request) : files.RewriteKeysAsync(file, offset, request)) : default;
         }
         if (call.Command != SetFlags || call.InSize != sizeof(uint))
         {
@@ -82,9 +88,16 @@ internal sealed class IoctlRequests(FileOperations files, RequestTable requests,
         Reply(request, layout.Error == Errno.ENOSYS ? Errno.EPROTO : layout.Error, layout.Value, default);
     }
 
-    private async ValueTask RewriteAsync(FuseRequest request, OpenFile file, ulong offset)
+    private async ValueTask EncryptionCallAsync(FuseRequest request, uint command, byte[] arguments)
     {
-        Outcome<RewriteStep> step = await files.RewriteAsync(file, offset, request);
+        Outcome<byte[]> result = await EncryptionRequests.ExecuteAsync(files, request, command, arguments);
+        Reply(request, result.Error == Errno.ENOSYS ? Errno.EPROTO : result.Error, result.Value?.Length
+            ?? 0, result.Value);
+    }
+
+    private async ValueTask RewriteAsync(FuseRequest request, ValueTask<Outcome<RewriteStep>> pending)
+    {
+        Outcome<RewriteStep> step = await pending;
         RewritePosition[] next = [new(step.Value.Next, step.Value.Bytes, step.Value.IsBusy ? 1 : 0)];
         Reply(request, step.Error, result: 0, MemoryMarshal.AsBytes<RewritePosition>(next));
     }

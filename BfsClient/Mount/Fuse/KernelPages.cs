@@ -28,7 +28,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
             return;
         }
         using Turn turn = await TakeTurnAsync(file.Handle);
-        FileAttributes newest = file.Inode.Cached.Newest(current.Value);
+        FileAttributes newest = file.Inode.Cached.Newest(current.Value).AsPlaintext();
         file.Inode.Cached.RevalidateIfInexact(newest);
         if (current.Failed)
         {

@@ -10,6 +10,9 @@ internal static class RewriteCalls
 
     /// <summary>On a regular file: takes a <see cref="RewritePosition"/>, and returns the next one.</summary>
     public const uint Step = 0xc000_4205 | (RewritePosition.SizeBytes << 16);
+
+    /// <summary>The same for an encrypted file or directory, which it moves to the newest key.</summary>
+    public const uint StepKeys = Step + 1;
 }
 
 /// <summary>A <see cref="Vfs.RewriteStep"/> as the argument of an ioctl. The mount reads only the offset.</summary>

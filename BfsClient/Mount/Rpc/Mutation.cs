@@ -82,8 +82,17 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     /// <returns>The reply's status; EIO if its body is malformed.</returns>
     public Errno ReadResult(Errno status, WireReader body)
     {
+        if (status == Errno.ECHANGED)
+        {
+            ReadConflict(body);
+        }
         Result = status == Errno.Ok ? MutationResult.Read(Op, ref body) : default;
         return status == Errno.Ok && !body.Ok ? Errno.EIO : status;
+    }
+
+    /// <summary>Takes the body that comes with ECHANGED.</summary>
+    protected virtual void ReadConflict(WireReader body)
+    {
     }
 
     protected static int BytesOf(byte[] name) => sizeof(ushort) + name.Length;
@@ -99,6 +108,9 @@ internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle dir
     public byte[] Name => name;
     public byte[] Target { get; } = target ?? [];
 
+    /// <summary>Of a new file in an encrypted directory.</summary>
+    public ulong? Salt { get; init; }
+
     /// <summary>Type and permissions of the new inode; type 0 means a regular file.</summary>
     public uint Mode => Op switch
     {
@@ -108,11 +120,21 @@ internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle dir
         _ => mode & ~ModeBits.Withheld,
     };
 
-    protected override int ArgumentBytes => BytesOf(name) + Math.Max(BytesOf(Target), 2 * sizeof(uint));
+    protected override int ArgumentBytes =>
+        BytesOf(name) + Math.Max(BytesOf(Target), 2 * sizeof(uint)) + (Salt is null ? 0 : sizeof(ulong));
 
     protected override void WriteArguments(ref WireWriter writer)
     {
         writer.Name(name);
+        WriteKind(ref writer);
+        if (Salt is { } salt)
+        {
+            writer.U64(salt);
+        }
+    }
+
+    private void WriteKind(ref WireWriter writer)
+    {
         if (Op == FileOp.Symlink)
         {
             writer.Name(Target);
@@ -186,12 +208,16 @@ internal sealed class LinkMutation(Credentials cred, FileHandle file, FileHandle
 internal sealed class SetAttrMutation(Credentials cred, FileHandle file, AttributeChange change)
     : Mutation(FileOp.SetAttr, cred, file)
 {
+    public const int ChangeBytes = (4 * sizeof(uint)) + (3 * sizeof(ulong));
+
     public AttributeChange Attributes => change;
     public override bool Reshapes => (change.Mask & SetAttrMask.Size) != 0;
 
-    protected override int ArgumentBytes => (4 * sizeof(uint)) + (3 * sizeof(ulong));
+    protected override int ArgumentBytes => ChangeBytes;
 
-    protected override void WriteArguments(ref WireWriter writer)
+    protected override void WriteArguments(ref WireWriter writer) => Write(ref writer, change);
+
+    public static void Write(ref WireWriter writer, in AttributeChange change)
     {
         writer.U32((uint)change.Mask);
         writer.U32(change.Mode);
@@ -205,7 +231,7 @@ internal sealed class SetAttrMutation(Credentials cred, FileHandle file, Attribu
 
 /// <summary>
 /// A mutation whose arguments the mount does not inspect: CreateUnnamed, Allocate, Copy, Clone, Protect, SetExtended,
-/// SetQuota and ReleaseOrphan. Only the last is ever predicted.
+/// SetQuota, SetKeyring, Rekey and ReleaseOrphan. Only the last is ever predicted.
 /// </summary>
 /// <param name="arguments">The encoded arguments after the file.</param>
 internal sealed class OpaqueMutation(FileOp op, Credentials cred, FileHandle file, byte[] arguments)

@@ -38,7 +38,8 @@ internal readonly record struct MutationResult(FileAttributes Created, FileHandl
             case FileOp.Copy or FileOp.Clone:
                 return new MutationResult(default, default, false, body.Attributes(), default) { Copied = body.U32() };
             case FileOp.SetAttr or FileOp.Write or FileOp.WriteParts or FileOp.SetExtended
-                or FileOp.Allocate or FileOp.Protect or FileOp.SetQuota or FileOp.Attach:
+                or FileOp.Allocate or FileOp.Protect or FileOp.SetQuota or FileOp.Attach or FileOp.WriteBlocks
+                or FileOp.SetKeyring or FileOp.Rekey:
                 return new MutationResult(default, default, false, body.Attributes(), default);
             default:
                 return default;

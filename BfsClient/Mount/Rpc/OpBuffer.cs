@@ -10,8 +10,8 @@ internal sealed class OpBuffer
     /// </summary>
     private const int OperationBytes = 20 * 1024;
 
-    /// <summary>The longest small result is a link target.</summary>
-    private const int BodyBytes = FileLimits.MaxSymlinkBytes + 1;
+    /// <summary>The longest small result is the block that comes with ECHANGED.</summary>
+    private const int BodyBytes = EncryptedBlocks.StoredBytes + 64;
 
     private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(OperationBytes + BodyBytes);
     private int _operationBytes;

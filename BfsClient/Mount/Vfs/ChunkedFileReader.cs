@@ -4,6 +4,7 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.Chunks;
+using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting.Chunks;
 
@@ -23,7 +24,10 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
 
     /// <summary>The result of reading a part of the range.</summary>
     /// <param name="Failed">The chunk that could not be read, if that was the reason.</param>
-    private readonly record struct Part(Outcome<int> Bytes, ChunkId Failed = default, FetchStatus Status = default);
+    private readonly record struct Part(Outcome<int> Bytes, ChunkId Failed = default, FetchStatus Status = default)
+    {
+        public bool IsLost => Status is FetchStatus.Missing or FetchStatus.Inconsistent;
+    }
 
     /// <param name="readsAhead">Whether pages may be read ahead. Chunks always may.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -50,27 +54,11 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
                 return read.Bytes;
             }
             cursor.Map = null;
-            if (read.Status is FetchStatus.Missing or FetchStatus.Inconsistent)
+            if (await PrepareRetryAsync(read, failed, startMicros, call) is not Errno.Ok and var error)
             {
-                if (read.Failed == failed)
-                {
-                    // The file still has this chunk, so it was not just freed.
-                    return Errno.EIO;
-                }
-                failed = read.Failed;
+                return error;
             }
-            if (call is { Interrupted: true })
-            {
-                return Errno.EINTR;
-            }
-            if (options.SoftTimeoutMicros > 0 && nowMicros() - startMicros >= options.SoftTimeoutMicros)
-            {
-                return Errno.EIO;
-            }
-            if (read.Status == FetchStatus.Unreachable)
-            {
-                await Signal.After(after, s_retryTime);
-            }
+            failed = read.IsLost ? read.Failed : failed;
         }
     }
 
@@ -215,6 +203,71 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
         ? inode.MutationsInFlight == 0 && inode.LastMutation <= map.Stamp.Mutation
             && cache.Validity.IsLeased(inode.Handle, map.Stamp)
         : inode.IsUnchangedSince(map.Stamp, map.CtimeNanos);
+
+    /// <summary>Reads one block of an encrypted file as it is at one moment, past all caches.</summary>
+    public async ValueTask<Outcome<StoredBlock>> FetchBlockAsync(OpenFile file, ulong index, CallToken? call)
+    {
+        ulong offset = index * EncryptedBlocks.StoredBytes;
+        (long window, int within) = ((long)(offset / WindowBytes), (int)(offset % WindowBytes));
+        long startMicros = nowMicros();
+        for (ChunkId failed = default; ;)
+        {
+            byte[] block = new byte[EncryptedBlocks.StoredBytes];
+            Outcome<int> read = await pages.ReadPiecesAsync(file, offset, block, call);
+            if (read.Error != Errno.EREMOTE || chunks is null)
+            {
+                return read.Failed ? read.Error : StoredBlock.InPages(block[..read.Value]);
+            }
+            Outcome<ChunkMap> map = await FetchMapAsync(file, window, call);
+            if (map.Failed)
+            {
+                return map.Error;
+            }
+            (ChunkId chunk, int shown, _) = map.Value[window];
+            if (within >= shown)
+            {
+                continue;
+            }
+            // All of the chunk's block, even if it was truncated since: a part could not be decrypted.
+            int count = Math.Min(block.Length, chunk.Bytes - within);
+            Part part = await ReadChunkAsync(chunk, within, block.AsMemory(0, count));
+            if (!part.Bytes.Failed)
+            {
+                ulong inFile = Math.Min((ulong)block.Length, map.Value.SizeBytes - offset);
+                int length = Math.Max((int)inFile, Math.Min(count, FileCipher.UsedBytesOf(block)));
+                return new StoredBlock(block[..length], EncryptedBlocks.VersionOf(chunk));
+            }
+            if (await PrepareRetryAsync(part, failed, startMicros, call) is not Errno.Ok and var error)
+            {
+                return error;
+            }
+            failed = part.IsLost ? chunk : failed;
+        }
+    }
+
+    /// <summary>Decides whether a read begins again after a chunk has failed it.</summary>
+    /// <param name="failedBefore">The last chunk that was lost.</param>
+    private async ValueTask<Errno> PrepareRetryAsync(Part read, ChunkId failedBefore, long startMicros, CallToken? call)
+    {
+        if (read.IsLost && read.Failed == failedBefore)
+        {
+            // The file still has this chunk, so it was not just freed.
+            return Errno.EIO;
+        }
+        if (call is { Interrupted: true })
+        {
+            return Errno.EINTR;
+        }
+        if (options.SoftTimeoutMicros > 0 && nowMicros() - startMicros >= options.SoftTimeoutMicros)
+        {
+            return Errno.EIO;
+        }
+        if (read.Status == FetchStatus.Unreachable)
+        {
+            await Signal.After(after, s_retryTime);
+        }
+        return Errno.Ok;
+    }
 
     public async ValueTask<Outcome<ChunkMap>> FetchMapAsync(OpenFile file, long first, CallToken? call)
     {

@@ -50,13 +50,17 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
             flags |= WriteQueue.AppendFlag;
         }
         int errorsBefore = inode.Writes.ErrorCount;
-        // A program that writes a file out of order reads it back and writes more, so write-back can wait.
-        bool readsBack = (file.Mode & (OpenMode.ReadWrite | OpenMode.WithContent))
-            == (OpenMode.ReadWrite | OpenMode.WithContent);
-        bool isCachedLarge = inode.Cached.Data?.Length > DataCache.MaxFileBytes;
-        updater.Write(inode.Cached, offset, data, appends,
-            readsBack || isCachedLarge ? DataCache.MaxReadWriteFileBytes : DataCache.MaxFileBytes);
-        bool mayWait = readsBack && inode.Cached.Data is { IsWrittenOutOfOrder: true };
+        bool mayWait = false;
+        if (inode.Encrypted is null)
+        {
+            updater.Write(inode.Cached, offset, data, appends, file.MaxCachedBytes);
+            // The program reads the file back and writes more, so write-back can wait.
+            mayWait = file.ReadsBack && inode.Cached.Data is { IsWrittenOutOfOrder: true };
+        }
+        else
+        {
+            updater.NoteWrite(inode.Cached, data.Length);
+        }
         writes.Add(file, offset, flags, data, mayWait, appends && mayContinue);
         // After an unreported error, writers learn at once whether their write fails too. And a write to a setuid file
         // must have cleared the bit when it returns.
@@ -70,7 +74,7 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
     {
         attributes = file.Inode.Cached.Last;
         // Another open may have let the kernel cache an old page during a write. Only a new time invalidates that.
-        if (file.Inode.Writes.IsEmpty || file.Inode.WasOpenTwice
+        if (file.Inode.Writes.IsEmpty || file.Inode.WasOpenTwice || file.Inode.Encrypted is not null
             || !cache.TryGetLength(file.Inode.Cached, out int length))
         {
             return false;

@@ -12,9 +12,9 @@ namespace BfsClient.Mount.Vfs;
 /// </summary>
 internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLeases leases, CredentialSource credentials,
     InodeReader inodeReader, StatfsCache statfs, PendingRemovals removals, Heartbeat heartbeat, LockManager locks,
-    ListingOperations listings, AttributeOperations attributes, XattrOperations xattrs, NameOperations names,
-    OpenFiles files, OpenOperations opens, DataOperations contents, SeekOperations seeks, RangeOperations ranges,
-    QuotaOperations quotas, RewriteOperations rewrites, SyncOperations syncs, FrontEndEvents events)
+    AttributeOperations attributes, XattrOperations xattrs, OpenFiles files, OpenOperations opens,
+    DataOperations contents, SeekOperations seeks, RangeOperations ranges, QuotaOperations quotas,
+    RewriteOperations rewrites, SyncOperations syncs, EncryptionLayer encrypted, FrontEndEvents events)
 {
     public FrontEndEvents Events => events;
 
@@ -38,17 +38,18 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     }
 
     public ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent,
-        ReadOnlySpan<byte> name) => attributes.LookupAsync(credentials.Of(caller), parent, name, caller.Call);
+        ReadOnlySpan<byte> name) => encrypted.Names.LookupAsync(credentials.Of(caller), parent, name, caller.Call);
 
     /// <summary>Attributes that cover every write acknowledged here.</summary>
     public ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Caller caller, FileHandle file) =>
-        attributes.GetAsync(credentials.Of(caller), file, caller.Call);
+        encrypted.Marks.PresentAsync(attributes.GetAsync(credentials.Of(caller), file, caller.Call));
 
     /// <summary>
     /// The current mode and owner, never from the TTL cache, also for a file that is open or was mutated here.
     /// </summary>
     public ValueTask<Outcome<FileAttributes>> GetCurrentAttrAsync(in Caller caller, FileHandle file) =>
-        inodeReader.OpenAsync(credentials.Of(caller), file, withContent: false, caller.Call);
+        encrypted.Marks.PresentAsync(
+            inodeReader.OpenAsync(credentials.Of(caller), file, withContent: false, caller.Call));
 
     /// <summary>
     /// The size of a dirty file whose data is cached, without a flush, for callers that need only the size. The other
@@ -62,7 +63,7 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// </param>
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Caller caller, FileHandle file, in AttributeChange change,
         OpenFile? through = null) =>
-        attributes.SetAsync(through?.Opener ?? credentials.Of(caller), file, change, caller.Call);
+        encrypted.Ranges.SetAttrAsync(through?.Opener ?? credentials.Of(caller), file, change, caller.Call);
 
     /// <param name="mask">Read 4, write 2, execute 1.</param>
     public ValueTask<Errno> AccessAsync(in Caller caller, FileHandle file, uint mask) =>
@@ -70,26 +71,27 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
 
     /// <summary>Length of the target, bytes.</summary>
     public ValueTask<Outcome<int>> ReadlinkAsync(in Caller caller, FileHandle link, Memory<byte> target) =>
-        inodeReader.ReadLinkAsync(credentials.Of(caller), link, target, caller.Call);
+        encrypted.Names.ReadLinkAsync(credentials.Of(caller), link, target, caller.Call);
 
     public ValueTask<Outcome<DriveStatistics>> StatfsAsync(in Caller caller, FileHandle file) =>
         statfs.GetAsync(credentials.Of(caller), file, caller.Call);
 
     /// <summary>Returns the length of an extended attribute's value; ENODATA if there is none.</summary>
     public ValueTask<Outcome<int>> GetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
-        Memory<byte> value) => xattrs.GetAsync(credentials.Of(caller), file, name, value, caller.Call);
+        Memory<byte> value) => encrypted.Xattrs.GetAsync(credentials.Of(caller), file, name, value, caller.Call);
 
     /// <summary>Returns the length of the list of names, each of which ends with a zero byte.</summary>
     public ValueTask<Outcome<int>> ListXattrAsync(in Caller caller, FileHandle file, Memory<byte> names) =>
-        xattrs.ListAsync(credentials.Of(caller), file, names, caller.Call);
+        encrypted.Xattrs.ListAsync(credentials.Of(caller), file, names, caller.Call);
 
     public ValueTask<Errno> SetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
         ExtendedChange change, ReadOnlySpan<byte> value) =>
-        xattrs.SetAsync(credentials.Of(caller), file, name, change, value, caller.Call);
+        encrypted.Xattrs.SetAsync(credentials.Of(caller), file, name, change, value, caller.Call);
 
     /// <param name="protection">The file's new flags among <see cref="AttributeFlags.Protection"/>.</param>
     public ValueTask<Outcome<FileAttributes>> ProtectAsync(in Caller caller, FileHandle file,
-        AttributeFlags protection) => xattrs.ProtectAsync(credentials.Of(caller), file, protection, caller.Call);
+        AttributeFlags protection) =>
+            encrypted.Marks.PresentAsync(xattrs.ProtectAsync(credentials.Of(caller), file, protection, caller.Call));
 
     /// <summary>Sets the quota of a user, or of a directory tree.</summary>
     /// <param name="file">The directory; for a user, any file on the drive.</param>
@@ -106,56 +108,56 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
 
     /// <summary>A directory's name in its parent.</summary>
     public ValueTask<Outcome<FoundName>> FindNameAsync(Caller caller, FileHandle directory) =>
-        quotas.FindNameAsync(credentials.Of(caller), directory, caller.Call);
+        encrypted.Names.PresentAsync(credentials.Of(caller),
+            quotas.FindNameAsync(credentials.Of(caller), directory, caller.Call), caller.Call);
 
     /// <param name="mode">
     /// Type and permissions, with <see cref="ModeBits.Withheld"/>, as for the other calls that create.
     /// </param>
     public ValueTask<Outcome<FileAttributes>> MknodAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
-        uint mode, uint rdev) => names.CreateAsync(
-        new CreateMutation(FileOp.Mknod, credentials.Of(caller), parent, name.ToArray(), mode, rdev), caller.Call);
+        uint mode, uint rdev) => encrypted.Names.CreateAsync(
+            FileOp.Mknod, credentials.Of(caller), parent, name.ToArray(), mode, rdev, caller.Call);
 
     public ValueTask<Outcome<FileAttributes>> MkdirAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
-        uint mode) => names.CreateAsync(
-        new CreateMutation(FileOp.Mkdir, credentials.Of(caller), parent, name.ToArray(), mode), caller.Call);
+        uint mode) => encrypted.Names.CreateAsync(
+            FileOp.Mkdir, credentials.Of(caller), parent, name.ToArray(), mode, rdev: 0, caller.Call);
 
     public ValueTask<Outcome<FileAttributes>> SymlinkAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         ReadOnlySpan<byte> target) => target.Length > FileLimits.MaxSymlinkBytes ? new(Errno.ENAMETOOLONG)
-        : names.CreateAsync(new CreateMutation(FileOp.Symlink, credentials.Of(caller), parent, name.ToArray(), mode: 0,
-            target: target.ToArray()), caller.Call);
+        : encrypted.Names.SymlinkAsync(credentials.Of(caller), parent, name.ToArray(), target.ToArray(), caller.Call);
 
     public ValueTask<Outcome<FileAttributes>> LinkAsync(in Caller caller, FileHandle file, FileHandle parent,
         ReadOnlySpan<byte> name) =>
-        names.LinkAsync(new LinkMutation(credentials.Of(caller), file, parent, name.ToArray()), caller.Call);
+        encrypted.Names.LinkAsync(credentials.Of(caller), file, parent, name.ToArray(), caller.Call);
 
     public ValueTask<Errno> UnlinkAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         FileHandle seen = default) =>
-        names.RemoveAsync(FileOp.Unlink, credentials.Of(caller), parent, name, seen, caller.Call);
+        encrypted.Names.RemoveAsync(FileOp.Unlink, credentials.Of(caller), parent, name.ToArray(), seen, caller.Call);
 
     public ValueTask<Errno> RmdirAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name) =>
-        names.RemoveAsync(FileOp.Rmdir, credentials.Of(caller), parent, name, seen: default, caller.Call);
+        encrypted.Names.RemoveAsync(FileOp.Rmdir, credentials.Of(caller), parent, name.ToArray(), seen: default,
+            caller.Call);
 
     public ValueTask<Errno> RenameAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags, FileHandle seen = default) =>
-        names.RenameAsync(credentials.Of(caller), parent, name, newParent, newName, flags, seen, caller.Call);
+        encrypted.Names.RenameAsync(credentials.Of(caller), parent, name.ToArray(), newParent, newName.ToArray(), flags,
+            seen, caller.Call);
 
     /// <summary>Opens after revalidating the attributes (close-to-open).</summary>
     public ValueTask<Outcome<OpenFile>> OpenAsync(in Caller caller, FileHandle file, OpenMode mode) =>
-        opens.OpenAsync(credentials.Of(caller), file, mode, caller.Call);
+        encrypted.Opens.OpenAsync(credentials.Of(caller), file, mode, caller.Call);
 
     public ValueTask<Outcome<OpenFile>> CreateAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
-        uint mode, OpenMode openMode) => opens.CreateAsync(caller, new CreateMutation(FileOp.Create,
-            credentials.Of(caller), parent, name.ToArray(), mode, mayExist: (openMode & OpenMode.Exclusive) == 0),
-            openMode);
+        uint mode, OpenMode openMode) =>
+            encrypted.Opens.CreateAsync(caller, credentials.Of(caller), parent, name.ToArray(), mode, openMode);
 
     /// <summary>O_TMPFILE: creates a file without a name, which its close removes unless it was linked.</summary>
     public ValueTask<Outcome<OpenFile>> CreateTmpFileAsync(in Caller caller, FileHandle parent, uint mode,
-        OpenMode openMode) => opens.CreateAsync(caller,
-            new OpaqueMutation(FileOp.CreateUnnamed, credentials.Of(caller), parent, BitConverter.GetBytes(mode)),
-            openMode);
+        OpenMode openMode) => encrypted.Opens.CreateUnnamedAsync(caller, credentials.Of(caller), parent, mode,
+        openMode);
 
     public ValueTask<Outcome<FileAttributes>> RevalidateAsync(OpenFile file, CallToken? call) =>
-        opens.RevalidateAsync(file, call);
+        encrypted.Marks.PresentAsync(opens.RevalidateAsync(file, call));
 
     /// <summary>Files that are looked up after this stay usable for a while when another mount removes them.</summary>
     public ValueTask RetainRemovedFilesAsync() => heartbeat.EnsureAsync();
@@ -178,15 +180,16 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// <summary>Fetches the entries from the cookie on for <see cref="TryPeekEntry"/>.</summary>
     /// <param name="wantedBytes">About how much the caller will take.</param>
     public ValueTask<Errno> ReadDirectoryAsync(OpenFile directory, ulong cookie, int wantedBytes, CallToken? call) =>
-        listings.ReadAsync(directory, cookie, wantedBytes, call);
+        encrypted.Listings.ReadAsync(directory, cookie, wantedBytes, call);
 
     /// <summary>The next fetched entry; false if there is none.</summary>
     public bool TryPeekEntry(OpenFile directory, out DirectoryEntry entry) =>
-        listings.TryPeekEntry(directory, out entry);
+        encrypted.Listings.TryPeekEntry(directory, out entry);
 
     /// <summary>Returns the bytes read: fewer than requested at the end of the file.</summary>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call) =>
-        contents.ReadAsync(file, offset, destination, call);
+        file.Mark.Exists ? encrypted.Data.ReadAsync(file, offset, destination, call)
+            : contents.ReadAsync(file, offset, destination, call);
 
     /// <param name="keepSetId">The file keeps its setuid and setgid bits.</param>
     /// <param name="appends">
@@ -196,7 +199,8 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// <param name="mayContinue">The next write may be the rest of the same append.</param>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends = false, bool mayContinue = false) =>
-        contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
+        file.Mark.Exists ? encrypted.Data.WriteAsync(file, offset, data, keepSetId, appends, mayContinue)
+            : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
 
     /// <summary>
     /// Takes dirty pages of a memory map. The program's stores have succeeded, and it may have closed the file, so a
@@ -210,15 +214,18 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// and write.
     /// </summary>
     public ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target, ulong targetOffset,
-        ulong length, CallToken? call) => ranges.CopyAsync(source, sourceOffset, target, targetOffset, length, call);
+        ulong length, CallToken? call) => source.Mark.Exists || target.Mark.Exists ? new(Errno.EOPNOTSUPP)
+            : ranges.CopyAsync(source, sourceOffset, target, targetOffset, length, call);
 
     /// <summary>Allocates a range of a file, or punches a hole.</summary>
     public ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
-        CallToken? call) => ranges.AllocateAsync(file, offset, length, change, call);
+        CallToken? call) => file.Mark.Exists ? encrypted.Ranges.AllocateAsync(file, offset, length, change, call)
+            : ranges.AllocateAsync(file, offset, length, change, call);
 
     /// <summary>The next data or hole from an offset on; ENXIO beyond the end, and if no data follows.</summary>
     public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>
-        seeks.SeekAsync(file, offset, target, call);
+        file.Mark.Exists ? encrypted.Ranges.SeekAsync(file, offset, target, call)
+            : seeks.SeekAsync(file, offset, target, call);
 
     /// <inheritdoc cref="RewriteOperations.BeginAsync"/>
     public ValueTask<Outcome<int>> BeginRewriteAsync(FileHandle file) => rewrites.BeginAsync(file);
@@ -226,6 +233,16 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// <inheritdoc cref="RewriteOperations.StepAsync"/>
     public ValueTask<Outcome<RewriteStep>> RewriteAsync(OpenFile file, ulong offset, CallToken? call) =>
         rewrites.StepAsync(file, offset, call);
+
+    /// <inheritdoc cref="KeyRewriter.StepFileAsync"/>
+    public ValueTask<Outcome<RewriteStep>> RewriteKeysAsync(OpenFile file, ulong position, CallToken? call) =>
+        FileTypes.IsRegular(file.Attributes) ? encrypted.Rewriter.StepFileAsync(file, position, call)
+            : encrypted.Rewriter.StepDirectoryAsync(file, position, call);
+
+    /// <summary>For "bfs encryption", with <see cref="CredentialsOf"/>.</summary>
+    public KeyringOperations Keyrings => encrypted.Keyrings;
+
+    public Credentials CredentialsOf(in Caller caller) => credentials.Of(caller);
 
     /// <summary>A descriptor is closed: flushes the file's dirty data, and reports write errors.</summary>
     /// <param name="lockOwner">Its record locks on the file are released, whichever descriptor took them.</param>

@@ -10,7 +10,8 @@ namespace BfsClient.Mount.Vfs;
 /// <summary>Starts this mount's session at the replicas.</summary>
 /// <param name="self">The credentials of operations without a caller.</param>
 internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader inodeReader,
-    DirectoryReader directories, Credentials self, MountStackOptions options, Action<TimeSpan, Action> after)
+    DirectoryReader directories, EncryptionMarks marks, StoredNames names, Credentials self, MountStackOptions options,
+    Action<TimeSpan, Action> after)
 {
     /// <summary>How often an ephemeral client shows within its silence that it is alive.</summary>
     private const int SignsOfLife = 4;
@@ -74,14 +75,24 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
     /// <summary>Follows no symbolic link: its target would be a path of this machine.</summary>
     private async ValueTask<Errno> DescendAsync()
     {
+        if (options.Key is not null)
+        {
+            // No name may be sent before it is known whether the drive's root is encrypted.
+            _ = await marks.GetAsync(self, Root, isCurrent: true, call: null);
+        }
         foreach (string name in options.Subdirectory.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
-            Outcome<FileAttributes> found =
-                await directories.LookUpAsync(self, Root, Encoding.UTF8.GetBytes(name), call: null);
+            Outcome<FileAttributes> found = await names.UseAsync(self, Root, Encoding.UTF8.GetBytes(name), adds: false,
+                call: null, place => directories.LookUpAsync(self, place.Directory, place.Name, call: null));
+            if (found.Error == Errno.ENOKEY)
+            {
+                return Errno.ENOKEY;
+            }
             if (found.Failed || (found.Value.Mode & ModeBits.TypeMask) != ModeBits.Directory)
             {
                 return found.Error == Errno.EACCES ? Errno.EPERM : Errno.ENOTDIR;
             }
+            marks.Note(found.Value.Encryption);
             Root = found.Value.Handle;
         }
         return Errno.Ok;

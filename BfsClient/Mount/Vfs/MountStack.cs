@@ -54,8 +54,6 @@ internal sealed class MountStack
         LockLeases leases = new(ordered, cache.Data, mutator, Syncer, delegation, options.HasDelegation);
         ChunkWriter? chunks = options.Chunks is null ? null
             : new(options.Chunks, rpc, self, _work, options.SoftTimeoutMicros, nowMicros, after);
-        _writes = new WriteBuffer(Updater, leases, new LargeWrites(leases, options.CarriesBulk, chunks), _work, after);
-
         Prefetcher prefetcher = new(cache);
         InodeReader = new InodeReader(rpc, ordered, cache, prefetcher);
         DirectoryReader = new DirectoryReader(rpc, ordered, cache, InodeReader, prefetcher);
@@ -64,7 +62,15 @@ internal sealed class MountStack
             new FileReader(options, rpc, cache, InodeReader, _work, nowMicros, after),
             options.Chunks is null ? null : new ChunkCache(options.Chunks, options.SoftTimeoutMicros, after),
             nowMicros, after);
-        _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, self, options, after);
+        EncryptionMarks marks = new(cache, InodeReader);
+        KeyTable keys = new(options.Key, ordered, cache, Syncer, InodeReader, marks, nowMicros, warn);
+        StoredNames storedNames = new(keys, mutator, DirectoryReader);
+        BlockReader blocks = new(cache, keys, reader);
+        cache.Inodes.DecryptName = keys.DecryptName;
+        _writes = new WriteBuffer(Updater, leases, new LargeWrites(leases, options.CarriesBulk, chunks),
+            new PatchWriter(Updater, leases, blocks), _work, after);
+        _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, marks, storedNames, self,
+            options, after);
 
         FrontEndEvents events = new(Updater.Updates);
         LossLog log = _log = new(warn);
@@ -84,17 +90,26 @@ internal sealed class MountStack
         OpenOperations opens = new(options, cache, mutator, leases, _writes, InodeReader, _open, files, removals,
             heartbeat, listings, attributes);
         SeekOperations seeks = new(ordered, _writes, attributes, nowMicros);
+        XattrOperations xattrs = new(ordered, mutator, _writes, _open, attributes);
+        NameOperations names = new(options, cache, mutator, _open, removals, attributes);
+        DataOperations contents = new(options, cache, Updater, _writes, reader, _guard);
+        RangeOperations ranges = new(_writes, _open, attributes, seeks);
+
+        EncryptedNames encryptedNames = new(options.Entropy, marks, keys, storedNames, InodeReader, attributes, names);
+        EncryptedOpens encryptedOpens = new(options.Entropy, keys, storedNames, encryptedNames, files, opens);
+        EncryptedXattrs encryptedXattrs = new(options.Entropy, marks, keys, xattrs);
+        EncryptionLayer encrypted = new(marks, encryptedNames, new EncryptedListings(marks, keys, listings),
+            encryptedOpens, new EncryptedData(cache, keys, _writes, reader, blocks, contents),
+            new EncryptedRanges(marks, _writes, _open, files, encryptedOpens, blocks, attributes, ranges, seeks),
+            encryptedXattrs, new KeyringOperations(options, marks, keys, mutator, storedNames),
+            new KeyRewriter(options, keys, leases, _writes, InodeReader, DirectoryReader, reader, blocks, storedNames,
+                encryptedNames, names, attributes, encryptedXattrs, seeks, events));
         Files = new FileOperations(rpc, cache, leases, new CredentialSource(nowMicros), InodeReader, Statfs, removals,
-            heartbeat, locks, listings, attributes,
-            new XattrOperations(ordered, mutator, _writes, _open, attributes),
-            new NameOperations(options, cache, mutator, _open, removals, attributes), files, opens,
-            new DataOperations(options, cache, Updater, _writes, reader, _guard), seeks,
-            new RangeOperations(_writes, _open, attributes, seeks),
+            heartbeat, locks, attributes, xattrs, files, opens, contents, seeks, ranges,
             new QuotaOperations(ordered, mutator, files, opens, listings, attributes),
             new RewriteOperations(options, rpc, ordered, leases, _writes, chunks, InodeReader, reader, events),
-            new SyncOperations(options, cache.Inodes, Syncer, _writes, Losses.Unreported, locks, recovery,
-                _session, self),
-            events);
+            new SyncOperations(options, cache.Inodes, Syncer, _writes, Losses.Unreported, locks, recovery, _session,
+                self), encrypted, events);
         Snapshots = new SnapshotOperations(rpc, ordered, _writes, options.Chunks);
 
         EventPump.Drain(_writes.Completions, _open.OnWriteCompleted);

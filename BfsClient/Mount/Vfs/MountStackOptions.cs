@@ -2,6 +2,7 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Chunks;
 
 namespace BfsClient.Mount.Vfs;
@@ -50,6 +51,12 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
 
     /// <summary>Null if the mount can neither store nor read chunks.</summary>
     public ChunkClient? Chunks { get; init; }
+
+    /// <summary>The client's key, which opens encrypted directories; null if the mount has none.</summary>
+    public ClientKey? Key { get; init; }
+
+    /// <summary>For keys, salts and nonces.</summary>
+    public IEntropy Entropy { get; init; } = new SystemEntropy();
 
     /// <summary>The kernel refuses changes, but passes ioctls on.</summary>
     public bool IsReadOnly { get; init; }

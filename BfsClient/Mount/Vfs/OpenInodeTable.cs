@@ -46,6 +46,7 @@ internal sealed class OpenInodeTable(InodeTable cached, Mutator mutator, FrontEn
         if (!inode.InUse && _inodes.Remove(inode.Handle.Packed))
         {
             inode.Cached.Unpin();
+            inode.Encrypted?.Dispose();
             if (inode.Orphaned)
             {
                 ReleaseOrphan(inode.Handle, cred);

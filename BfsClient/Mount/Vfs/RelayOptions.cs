@@ -24,6 +24,9 @@ public sealed record RelayOptions(string MountPoint, MountOptions Mount)
     /// <inheritdoc cref="BfsCore.ClientInfo.SilenceSeconds"/>
     internal int SilenceSeconds { get; init; }
 
+    /// <inheritdoc cref="BfsClient.Mount.Vfs.MountStackOptions.Key"/>
+    internal BfsClient.Mount.Vfs.ClientKey? Key { get; init; }
+
     /// <summary>The drive's serial number on Windows.</summary>
     public uint VolumeSerial { get; init; }
 }

@@ -45,7 +45,7 @@ internal static class NtStatuses
     public static NtStatus Of(Errno error) => error switch
     {
         Errno.Ok => NtStatus.Success,
-        Errno.EPERM or Errno.EACCES => NtStatus.AccessDenied,
+        Errno.EPERM or Errno.EACCES or Errno.ENOKEY => NtStatus.AccessDenied,
         Errno.ENOENT => NtStatus.ObjectNameNotFound,
         Errno.EINTR => NtStatus.Cancelled,
         Errno.EIO or Errno.ECANCELED => NtStatus.IoDeviceError,

@@ -35,7 +35,7 @@ internal static class BlockPrediction
         {
             holes &= ~Blocks(first, BlocksOf(end));
         }
-        bool stays = file.Blocks512 == 0 && end <= FileRules.InlineBytes;
+        bool stays = file.Blocks512 == 0 && end <= (ulong)FileRules.InlineBytesOf(file.IsEncrypted);
         file.SizeBytes = Math.Max(file.SizeBytes, end);
         file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes, holes);
         time.SetCtimeAndMtime(ref file);
@@ -61,7 +61,8 @@ internal static class BlockPrediction
 
     private static bool HasAllBut(BigInteger holes, in FileAttributes file) =>
         (file.Flags & AttributeFlags.HasChunks) == 0 && (file.Blocks512 == 0
-            ? file.SizeBytes <= FileRules.InlineBytes : file.Blocks512 == SectorsOf(file.SizeBytes, holes));
+            ? file.SizeBytes <= (ulong)FileRules.InlineBytesOf(file.IsEncrypted)
+            : file.Blocks512 == SectorsOf(file.SizeBytes, holes));
 
     /// <summary>For a file whose last block is allocated. Beyond the direct blocks it has one indirect block.</summary>
     private static ulong SectorsOf(ulong sizeBytes, BigInteger holes)

@@ -231,6 +231,7 @@ internal sealed class Delegation
         {
             { IsBulk: true } => MaxBulkBlocks + MaxBlocksBesideChunk,
             { Op: FileOp.Clone } => (int)(mutation.Result.Copied / 4096) + (2 * (MaxBulkBlocks + MaxBlocksBesideChunk)),
+            BlockMutation => MaxBlocks + (EncryptedBlocks.MaxPerOperation * MaxBlocksPerPiece),
             WriteMutation write => MaxBlocks + (write.Bundle.Pieces.Count * MaxBlocksPerPiece),
             { Op: FileOp.Copy or FileOp.Allocate } => MaxBlocksWithoutData,
             _ => MaxBlocks,

@@ -34,7 +34,7 @@ internal sealed class DirectMutations(InodeTable inodes)
             RemoveMutation remove => inodes.TryFindName(remove.File, remove.Name, out first),
             RenameMutation rename => inodes.TryFindName(rename.File, rename.Name, out first)
                 && inodes.TryFindName(rename.SecondDirectory, rename.NewName, out second),
-            CreateMutation or LinkMutation or WriteMutation or SetAttrMutation => true,
+            CreateMutation or LinkMutation or WriteMutation or SetAttrMutation or BlockMutation => true,
             _ => mutation.Op is FileOp.ReleaseOrphan or FileOp.CreateUnnamed,
         };
         Count++;

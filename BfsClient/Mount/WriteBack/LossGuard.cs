@@ -88,14 +88,14 @@ internal sealed class LossGuard
         _losses++;
     }
 
-    private static bool ChangesFile(Mutation mutation) => mutation is WriteMutation or SetAttrMutation;
+    private static bool ChangesFile(Mutation mutation) => mutation is WriteMutation or SetAttrMutation or BlockMutation;
 
     private static bool Destroys(Mutation mutation, ulong sizeBytes) => mutation switch
     {
         RemoveMutation or RenameMutation => true,
         SetAttrMutation { Reshapes: true } set => set.Attributes.SizeBytes < sizeBytes,
         WriteMutation write => write.Bundle.Overwrites(sizeBytes),
-        OpaqueMutation { Reshapes: true } => sizeBytes > 0,
+        OpaqueMutation { Reshapes: true } or BlockMutation => sizeBytes > 0,
         _ => false,
     };
 }

@@ -205,7 +205,8 @@ internal sealed class Mutator
         long? epoch = _delegation?.EpochOf(mutation.File);
         await _queue.FlushAsync();
         (Errno status, bool isLeased) = await SendAsync(mutation, call);
-        if (status != Errno.Ok && HasDelegation && mutation.Op == FileOp.WriteParts)
+        if (status is not (Errno.Ok or Errno.ECHANGED) && HasDelegation
+            && mutation.Op is FileOp.WriteParts or FileOp.WriteBlocks)
         {
             await FetchChangeTimeAsync(mutation);
         }

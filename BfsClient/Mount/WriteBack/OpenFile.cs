@@ -1,6 +1,7 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
+using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.FileSystem;
@@ -22,7 +23,35 @@ public sealed class OpenFile
     public FileHandle Handle => Inode.Handle;
 
     /// <summary>As they were when it was opened.</summary>
-    public FileAttributes Attributes { get; internal set; }
+    public FileAttributes Attributes
+    {
+        get;
+        internal set
+        {
+            if (value.IsEncrypted)
+            {
+                Mark = value.Encryption;
+            }
+            field = value.AsPlaintext();
+        }
+    }
+
+    /// <summary>The default for a plain file.</summary>
+    internal EncryptionMark Mark { get; set; }
+
+    /// <summary>A program that writes a file out of order reads it back and writes more.</summary>
+    internal bool ReadsBack =>
+        (Mode & (OpenMode.ReadWrite | OpenMode.WithContent)) == (OpenMode.ReadWrite | OpenMode.WithContent);
+
+    /// <summary>A file that its writes make larger is evicted from the data cache.</summary>
+    internal int MaxCachedBytes => ReadsBack || Inode.Cached.Data?.Length > DataCache.MaxFileBytes
+        ? DataCache.MaxReadWriteFileBytes : DataCache.MaxFileBytes;
+
+    /// <summary>Of a directory: the keys for its listing; null if that shows the names as they are stored.</summary>
+    internal KeyChain? NameKeys { get; set; }
+
+    /// <summary>Its listing has left out a name that cannot be decrypted, and has not reported that yet.</summary>
+    internal bool HasSkippedNames { get; set; }
 
     /// <summary>Another mount had removed it when it was opened here.</summary>
     public bool WasRemoved => Attributes.Nlink == 0 && !Inode.Orphaned;
@@ -80,7 +109,8 @@ public sealed class OpenFile
     /// <summary>Steps over the directory entry that was peeked.</summary>
     internal void NextEntry() => Page!.Step();
 
-    internal ReadaheadWindow StartReadahead(long ttlMicros) => Readahead ??= new ReadaheadWindow(ttlMicros);
+    internal ReadaheadWindow StartReadahead(long ttlMicros) =>
+        Readahead ??= new ReadaheadWindow(ttlMicros, Inode.Encrypted is null ? 0 : EncryptedBlocks.StoredBytes);
 
     /// <summary>Frees its directory page and its readahead, which also ends that.</summary>
     internal void DropBuffers() => (Page, Readahead) = (null, null);

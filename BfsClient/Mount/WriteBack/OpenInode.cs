@@ -43,6 +43,9 @@ internal sealed class OpenInode(CachedInode cached)
 
     public WriteQueue Writes { get; } = new();
 
+    /// <summary>Null for a plain file.</summary>
+    public EncryptedFile? Encrypted { get; set; }
+
     /// <summary>How often it has lost acknowledged mutations or its locks while it was in use here.</summary>
     public int Losses { get; private set; }
 

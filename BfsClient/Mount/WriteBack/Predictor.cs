@@ -115,6 +115,10 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
     private static bool IsFree(DentryCache dentries, ReadOnlySpan<byte> name) =>
         dentries.TryFind(name, out FileHandle handle) && handle == default;
 
+    /// <summary>An encrypted directory takes new names only under its present key.</summary>
+    private static bool Admits(in FileAttributes directory, ReadOnlySpan<byte> name) =>
+        !directory.IsEncrypted || StoredName.KeyOf(name) == directory.Encryption.Key;
+
     private static void ChangeDirectory(ref FileAttributes directory, int added, ChangeTime time)
     {
         directory.SetNames((uint)(directory.Names + added));
@@ -126,10 +130,11 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         Credentials cred = mutation.Credentials;
         created = default;
         if ((mutation.Op == FileOp.Mknod && (mutation.Mode & ModeBits.TypeMask) != ModeBits.Regular)
-            || (mutation.Op == FileOp.Symlink && mutation.Target.Length is 0 or > FileRules.InlineBytes)
+            || (mutation.Op == FileOp.Symlink && mutation.Target.Length == 0)
+            || mutation.Target.Length > FileRules.InlineBytesOf(isEncrypted: mutation.Salt is not null)
             || !TryGetDirectory(mutation.File, cred, out FileAttributes directory, out DentryCache dentries)
-            || !IsFree(dentries, mutation.Name)
-            || (directory.Flags & AttributeFlags.HasDefaultList) != 0
+            || !Admits(directory, mutation.Name) || directory.IsEncrypted != mutation.Salt.HasValue
+            || !IsFree(dentries, mutation.Name) || (directory.Flags & AttributeFlags.HasDefaultList) != 0
             || !(TryCharge(cred, cred.Uid, directory.Tree, files: 1, blocks: 0)
                 & TryChargeName(cred, directory))
             || !delegation.TryTakeInode(out created))
@@ -150,6 +155,10 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
             Uid = cred.Uid,
             Gid = group,
         };
+        if (mutation.Salt is { } salt)
+        {
+            file.Encryption = directory.Encryption.ForChild(salt);
+        }
         time.SetCtimeAndMtime(ref file);
         ChangeDirectory(ref directory, 1, time);
         if (IsDirectory(file))
@@ -205,6 +214,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         if (mutation.Flags != RenameFlags.None
             || !TryGetDirectory(mutation.File, cred, out FileAttributes from, out DentryCache fromDentries)
             || !TryGetDirectory(mutation.SecondDirectory, cred, out FileAttributes to, out DentryCache toDentries)
+            || !from.Encryption.SharesKeysWith(to.Encryption) || !Admits(to, mutation.NewName)
             || from.Tree != to.Tree
             || !TryGetFile(fromDentries, mutation.Name, out FileAttributes moved) || !MayRemove(cred, from, moved))
         {
@@ -235,6 +245,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         if (!TryGetUnprotected(mutation.File, out FileAttributes file) || IsDirectory(file)
             || file.Nlink is 0 or >= FileRules.MaxLinks
             || !TryGetDirectory(mutation.SecondDirectory, cred, out FileAttributes directory, out DentryCache dentries)
+            || !file.Encryption.SharesKeysWith(directory.Encryption) || !Admits(directory, mutation.Name)
             || !IsFree(dentries, mutation.Name) || file.Tree != directory.Tree
             || !TryChargeName(cred, directory))
         {
@@ -266,18 +277,15 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         ulong sectorsBefore = file.Blocks512;
         CachedInode inode = _inodes.GetOrAdd(mutation.File);
         CachedHoles? holes = inode.Holes;
-        foreach (WritePiece piece in mutation.Bundle.Pieces)
+        if (mutation.Blocks is { } update ? !TryWrite(update, ref file, ref holes, time)
+            : !TryWrite(mutation.Bundle, ref file, ref holes, time))
         {
-            ulong offset = piece.Appends ? file.SizeBytes : piece.Offset;
-            if (!BlockPrediction.TryWrite(ref file, ref holes, offset, piece.DataBytes, time))
-            {
-                return null;
-            }
-            time = time with { Nanos = time.Nanos + 1 };
+            return null;
         }
         long blocks = BlockPrediction.BlocksBetween(sectorsBefore, file.Blocks512);
         // The reserve for queued mutations is sized by their bytes; scattered writes would take far more.
-        if (blocks > (mutation.Bundle.DataBytes / FileRules.BlockBytes) + MaxBlocksBesideData
+        if (blocks > ((mutation.Blocks?.DataBytes ?? mutation.Bundle.DataBytes) / FileRules.BlockBytes)
+            + MaxBlocksBesideData
             || !TryCharge(cred, file.Uid, file.Tree, files: 0, blocks))
         {
             return null;
@@ -289,6 +297,37 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         inode.StoreHoles(holes);
         delegation.Clock.Note(file.CtimeNanos);
         return new MutationResult(default, default, IsOrphaned: false, file, default);
+    }
+
+    private static bool TryWrite(WriteBundle bundle, ref FileAttributes file, ref CachedHoles? holes, ChangeTime time)
+    {
+        foreach (WritePiece piece in bundle.Pieces)
+        {
+            ulong offset = piece.Appends ? file.SizeBytes : piece.Offset;
+            if (!BlockPrediction.TryWrite(ref file, ref holes, offset, piece.DataBytes, time))
+            {
+                return false;
+            }
+            time = time with { Nanos = time.Nanos + 1 };
+        }
+        return true;
+    }
+
+    private static bool TryWrite(BlockUpdate update, ref FileAttributes file, ref CachedHoles? holes, ChangeTime time)
+    {
+        if (update.CertainAtNanos != file.CtimeNanos)
+        {
+            return false;
+        }
+        foreach ((ulong offset, int bytes) in update.Parts)
+        {
+            if (!BlockPrediction.TryWrite(ref file, ref holes, offset, bytes, time))
+            {
+                return false;
+            }
+            time = time with { Nanos = time.Nanos + 1 };
+        }
+        return true;
     }
 
     private MutationResult? SetAttributes(SetAttrMutation mutation, ChangeTime time)

@@ -119,7 +119,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
                 NoteMiss(mutation.SecondDirectory);
                 NoteTreeMiss(mutation.File, NameHash.KeyOf(rename.Name), isDeep: false);
                 break;
-            case WriteMutation or SetAttrMutation or LinkMutation:
+            case WriteMutation or SetAttrMutation or BlockMutation or LinkMutation:
                 NoteMiss(mutation.SecondDirectory);
                 NoteFileMiss(mutation.File);
                 break;

@@ -15,7 +15,8 @@ internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefor
 /// </summary>
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
 /// <param name="work">Counts the operations in flight.</param>
-internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, LargeWrites large, BackgroundWork work,
+internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, LargeWrites large, IPatchWriter patches,
+    BackgroundWork work,
     Action<TimeSpan, Action> after)
 {
     /// <summary>How long data is delayed so that more can coalesce with it.</summary>
@@ -49,6 +50,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
     private readonly HashSet<OpenInode> _dirty = [];
     private readonly List<(OpenInode Inode, Signal Signal)> _stalled = [];
     private int _recentSyncs;
+    private BlockSplitter? _splitter;
 
     // The files whose last run waits to fill its window, with the number of the run that their timer is for.
     private readonly Dictionary<OpenInode, long> _filling = [];
@@ -72,6 +74,12 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
     public void Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait, bool mayContinue)
     {
         WriteQueue queue = file.Inode.Writes;
+        if (file.Inode.Encrypted is not null && data.Length > 0)
+        {
+            _dirty.Add(file.Inode);
+            DirtyBytes += (_splitter ??= new BlockSplitter(_pool)).Add(file, offset, flags, data, mayContinue);
+            data = default;
+        }
         while (data.Length > 0)
         {
             // An append stays in one piece, whatever its final offset.
@@ -351,13 +359,30 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         }
     }
 
+    private ValueTask<Errno> RouteAsync(OpenInode inode, WriteMutation write)
+    {
+        if (write.Bundle.HasPatches)
+        {
+            return patches.SendAsync(inode, write);
+        }
+        if (inode.Encrypted is not null)
+        {
+            // Not before, because earlier patches are applied to the cached blocks.
+            foreach (WritePiece piece in write.Bundle.Pieces)
+            {
+                updater.StoreWritten(inode.Cached, piece.Offset, piece.Data, appends: false, piece.File.MaxCachedBytes);
+            }
+        }
+        return write.IsBulk ? large.SendAsync(inode, write) : leases.MutateAsync(inode, write, call: null);
+    }
+
     private WriteBundle RentBundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask SendAsync(OpenInode inode, WriteMutation write)
     {
         (WriteBundle bundle, uint setId) = (write.Bundle, inode.SetId);
-        Errno error = await (write.IsBulk ? large.SendAsync(inode, write) : leases.MutateAsync(inode, write, null));
+        Errno error = await RouteAsync(inode, write);
         inode.Writes.Remove(bundle, error);
         if (error != Errno.Ok)
         {

@@ -15,6 +15,7 @@ internal sealed class WriteBundle
     private const int PartBytes = 8 + 2;
 
     private byte[] _buffer = [];
+    private int _encryptedBlocks;
 
     /// <summary>Of all pieces.</summary>
     public int DataBytes { get; private set; }
@@ -22,6 +23,9 @@ internal sealed class WriteBundle
     public OpenFile File => Pieces[0].File;
 
     public bool IsEmpty => Pieces.Count == 0;
+
+    /// <summary>It cannot be sent as it is: see <see cref="IPatchWriter"/>.</summary>
+    public bool HasPatches { get; private set; }
 
     public bool IsBulk => DataBytes > FileLimits.MaxTransferBytes;
 
@@ -41,13 +45,16 @@ internal sealed class WriteBundle
     /// </summary>
     public bool TryAdd(WritePiece piece)
     {
-        if (!IsEmpty && (piece.File != File || piece.Flags != Pieces[0].Flags || piece.Appends
+        if (!IsEmpty && (piece.File != File || ((piece.Flags ^ Pieces[0].Flags) & ~WriteQueue.PatchFlag) != 0
+            || _encryptedBlocks + piece.EncryptedBlockCount > EncryptedBlocks.MaxPerOperation || piece.Appends
             || Pieces.Count == FileLimits.MaxParts || DataBytes + piece.DataBytes > FileLimits.MaxTransferBytes))
         {
             return false;
         }
         Pieces.Add(piece);
         DataBytes += piece.DataBytes;
+        _encryptedBlocks += piece.EncryptedBlockCount;
+        HasPatches |= piece.IsPatch;
         return true;
     }
 
@@ -130,6 +137,7 @@ internal sealed class WriteBundle
     {
         Pieces.Clear();
         (DataBytes, IsChunk, FormerSizeBytes) = (0, false, ulong.MaxValue);
+        (_encryptedBlocks, HasPatches) = (0, false);
         ReturnBuffer();
     }
 

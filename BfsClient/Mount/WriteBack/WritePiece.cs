@@ -34,7 +34,7 @@ internal sealed class WritePiece
     /// <summary>
     /// Whether the piece reaches the end of its frame, so that nothing more can coalesce with it.
     /// </summary>
-    public bool IsFull => Appends ? DataBytes == FileLimits.MaxTransferBytes : End == FrameEnd(Offset);
+    public bool IsFull => Appends ? DataBytes == MaxAppendBytes : End == FrameEnd(Offset);
 
     public bool BeginsWindow => !Appends && Offset % ChunkWire.WindowBytes == 0;
 
@@ -43,6 +43,18 @@ internal sealed class WritePiece
     public bool EndsWithPage => End % PageBytes == 0;
 
     public bool Appends => (Flags & WriteQueue.AppendFlag) != 0;
+
+    public bool IsPatch => (Flags & WriteQueue.PatchFlag) != 0;
+
+    /// <summary>How many blocks of an encrypted file it may change; 0 for a plain file.</summary>
+    public int EncryptedBlockCount => this switch
+    {
+        { IsPatch: true, Appends: true } => EncryptedBlocks.MaxPerOperation,
+        { IsPatch: true } => 1,
+        _ => (Flags & EncryptedBlocks.WriteFlag) != 0 ? DataBytes / EncryptedBlocks.StoredBytes : 0,
+    };
+
+    private int MaxAppendBytes => IsPatch ? EncryptedBlocks.MaxAppendBytes : FileLimits.MaxTransferBytes;
 
     /// <summary>No piece crosses a multiple of 60 KiB, or the end of a window.</summary>
     public static ulong FrameEnd(ulong offset) => Math.Min(
@@ -65,7 +77,7 @@ internal sealed class WritePiece
     {
         grown = 0;
         ulong end = offset + (ulong)data.Length;
-        bool fits = Appends ? DataBytes + data.Length <= FileLimits.MaxTransferBytes
+        bool fits = Appends ? DataBytes + data.Length <= MaxAppendBytes
             : offset >= Offset && offset <= End && end <= FrameEnd(Offset);
         if (flags != Flags || file != File || !fits)
         {
@@ -85,10 +97,11 @@ internal sealed class WritePiece
 
     /// <summary>Whether one Write can carry it after the other.</summary>
     public bool Continues(WritePiece before) =>
-        File == before.File && Flags == before.Flags && (Appends || Offset == before.End);
+        File == before.File && Flags == before.Flags && !IsPatch && (Appends || Offset == before.End);
 
     /// <summary>Whether the two must be executed in the order in which they were written.</summary>
-    public bool Conflicts(WritePiece other) => other.Appends || Overlaps(other.Offset, other.DataBytes);
+    public bool Conflicts(WritePiece other) => other.Appends || Overlaps(other.Offset, other.DataBytes)
+        || (IsPatch && other.IsPatch && Offset / PageBytes == other.Offset / PageBytes);
 
     /// <summary>Whether it must be executed before a later write to this range.</summary>
     public bool Overlaps(ulong offset, int bytes) => Appends || (Offset < offset + (ulong)bytes && offset < End);

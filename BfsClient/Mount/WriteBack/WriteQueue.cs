@@ -25,6 +25,9 @@ internal sealed class WriteQueue
     public const byte AppendFlag = 1;
     public const byte KeepSetIdFlag = 2;
 
+    /// <summary>Never sent: the piece is plaintext for an encrypted file, within one block unless it appends.</summary>
+    public const byte PatchFlag = 128;
+
     /// <summary>Operations in flight per file; leaves slots of the client to other files and calls.</summary>
     public const int MaxOperations = 16;
 
@@ -42,6 +45,9 @@ internal sealed class WriteQueue
     private long _nextNumber = 1;
     private long _dueNumber;
 
+    // The last piece, if it is a patch that the next write may complete. It would end a run of whole blocks.
+    private WritePiece? _held;
+
     // Pieces in flight, which come first, the operations that carry them, and the bulk Writes among those.
     private int _inFlight;
     private int _operations;
@@ -54,7 +60,7 @@ internal sealed class WriteQueue
     private ulong _end;
     private long _sequentialBytes;
 
-    public bool IsEmpty => _pieces.Count == 0;
+    public bool IsEmpty => _pieces.Count == 0 && _held is null;
 
     /// <summary>A flush waits.</summary>
     public bool IsAwaited => _waiting.Count > 0;
@@ -104,8 +110,11 @@ internal sealed class WriteQueue
     public int Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait,
         bool mayContinue, Stack<WritePiece> pool)
     {
+        ReleaseHeld();
         Incomplete = mayContinue ? _nextNumber : 0;
-        bool follows = offset == _end && (flags & AppendFlag) == 0;
+        // Between whole encrypted blocks there may be one that was written in patches.
+        bool skipsPatches = (flags & EncryptedBlocks.WriteFlag) != 0 && offset == _end + EncryptedBlocks.StoredBytes;
+        bool follows = (offset == _end || skipsPatches) && (flags & AppendFlag) == 0;
         (_sequentialBytes, _end) = ((follows ? _sequentialBytes : 0) + data.Length, offset + (ulong)data.Length);
         WrittenBytes += data.Length;
         // Not past a piece that overlaps the data, or the order of the two would be lost.
@@ -131,14 +140,55 @@ internal sealed class WriteQueue
         return data.Length;
     }
 
+    /// <summary>Adds a patch that does not append. It is sent once it is due, or another write follows.</summary>
+    /// <inheritdoc cref="Add" path="/returns"/>
+    public int HoldPatch(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, Stack<WritePiece> pool)
+    {
+        Complete();
+        WrittenBytes += data.Length;
+        if (_held is not null && _held.TryMerge(file, offset, flags, data, out int grown))
+        {
+            return grown;
+        }
+        ReleaseHeld();
+        _held = pool.TryPop(out WritePiece? piece) ? piece : new WritePiece();
+        _held.Begin(file, offset, flags, data, _nextNumber++);
+        _held.MayWait = false;
+        return data.Length;
+    }
+
+    /// <summary>Removes the held patch if it covers its whole block.</summary>
+    public WritePiece? TakeCompletePatch()
+    {
+        if (_held is not { DataBytes: EncryptedBlocks.PlainBytes } complete)
+        {
+            return null;
+        }
+        _held = null;
+        return complete;
+    }
+
+    private void ReleaseHeld()
+    {
+        if (_held is not null)
+        {
+            _pieces.Add(_held);
+            _held = null;
+        }
+    }
+
     /// <summary>No piece waits for its rest any more.</summary>
     public void Complete() => Incomplete = 0;
 
     /// <summary>Everything written so far is to be sent without waiting to coalesce.</summary>
-    public void MarkDue() => _dueNumber = _nextNumber - 1;
+    public void MarkDue()
+    {
+        ReleaseHeld();
+        _dueNumber = _nextNumber - 1;
+    }
 
     /// <summary>A piece with the short delay waits to coalesce, and no operation in flight will trigger it.</summary>
-    public bool IsDelayed => _inFlight == 0 && _pieces.Exists(p => !p.MayWait);
+    public bool IsDelayed => _inFlight == 0 && (_held is not null || _pieces.Exists(p => !p.MayWait));
 
     /// <summary>
     /// Takes the next pieces to send, as many as fit in one operation. While an operation is in flight, pieces coalesce
@@ -153,6 +203,11 @@ internal sealed class WriteQueue
     {
         WaitsForBulk = WaitsForChunk = _waitsToAppend = false;
         Filling = 0;
+        if (_inFlight == _pieces.Count && _held?.Offset % ChunkWire.WindowBytes == EncryptedBlocks.HeaderBytes
+            && chunks is { Waits: true } && _sequentialBytes >= MinSequentialBytes)
+        {
+            Filling = _held!.Number;
+        }
         if (_operations == MaxOperations || _inFlight == _pieces.Count)
         {
             return false;
@@ -188,7 +243,7 @@ internal sealed class WriteQueue
             }
         }
         bool coalesces = expectsMore && !FillsOperation();
-        while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], coalesces)
+        while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], coalesces, bundle)
             && (chunks is null || bundle.IsEmpty || !MayBeginChunk(_pieces[_inFlight], bundle))
             && bundle.TryAdd(_pieces[_inFlight]))
         {
@@ -216,6 +271,7 @@ internal sealed class WriteQueue
     /// <param name="bundle">Empty.</param>
     public bool TryTakeAll(WriteBundle bundle)
     {
+        ReleaseHeld();
         if (_inFlight > 0 || IsEmpty || !_pieces.TrueForAll(bundle.TryAdd))
         {
             bundle.Clear();
@@ -264,7 +320,7 @@ internal sealed class WriteQueue
         ReadOnlySpan<WritePiece> run = CollectionsMarshal.AsSpan(_pieces)[_inFlight..end];
         foreach (WritePiece piece in run)
         {
-            if (ConflictsWithSent(piece))
+            if (ConflictsWithSent(piece, _inFlight))
             {
                 _waitsToAppend = piece.Appends;
                 return false;
@@ -297,8 +353,10 @@ internal sealed class WriteQueue
         return false;
     }
 
-    private bool IsDue(WritePiece next, bool coalesces) => next.Number != Incomplete
-        && (next.Number <= _dueNumber || next.IsFull || !(coalesces || next.MayWait)) && !ConflictsWithSent(next);
+    /// <param name="bundle">A patch is applied after the pieces of this, so they do not delay it.</param>
+    private bool IsDue(WritePiece next, bool coalesces, WriteBundle bundle) => next.Number != Incomplete
+        && (next.Number <= _dueNumber || next.IsFull || !(coalesces || next.MayWait))
+        && !ConflictsWithSent(next, next.IsPatch ? _inFlight - bundle.Pieces.Count : _inFlight);
 
     /// <summary>An operation has its result.</summary>
     public void Remove(WriteBundle bundle, Errno error)
@@ -332,6 +390,7 @@ internal sealed class WriteQueue
             return null;
         }
         Complete();
+        ReleaseHeld();
         var signal = Signal.Rent();
         _waiting.Enqueue((_nextNumber - 1, signal));
         return signal;
@@ -340,7 +399,7 @@ internal sealed class WriteQueue
     /// <summary>The next signal that is due. One at a time, since a waiter that resumes may write again.</summary>
     public Signal? TakeDue()
     {
-        long done = IsEmpty ? long.MaxValue : _pieces[0].Number - 1;
+        long done = _pieces.Count == 0 ? long.MaxValue : _pieces[0].Number - 1;
         if (_waiting.TryPeek(out (long Number, Signal Signal) first) && first.Number <= done)
         {
             return _waiting.Dequeue().Signal;
@@ -348,9 +407,9 @@ internal sealed class WriteQueue
         return null;
     }
 
-    private bool ConflictsWithSent(WritePiece piece)
+    private bool ConflictsWithSent(WritePiece piece, int count)
     {
-        for (int i = 0; i < _inFlight; i++)
+        for (int i = 0; i < count; i++)
         {
             if (_pieces[i].Conflicts(piece))
             {

@@ -79,6 +79,10 @@ internal sealed class TestDrive : IDisposable
 
     public IChunkTable Chunks => _service;
 
+    public FileService Service => _service;
+
+    public StateRegion Region => _state.Window(0, _sizeBytes);
+
     /// <summary>A monotonic clock.</summary>
     public long ElapsedNanos { get; private set; } = 1;
 

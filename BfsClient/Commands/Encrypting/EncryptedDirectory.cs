@@ -1,0 +1,87 @@
+using System.Diagnostics;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Rewriting;
+using BfsClient.Mount.Fuse;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Commands.Encrypting;
+
+/// <summary>The directory that a command of "bfs encryption" names, accessed through its mount.</summary>
+[SupportedOSPlatform("linux")]
+internal sealed class EncryptedDirectory : IDisposable
+{
+    /// <summary>A new drive's replicas take a second to agree on a protocol version that has encryption.</summary>
+    private static readonly TimeSpan s_agreeTime = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(50);
+
+    private readonly EncryptionControl _control;
+
+    /// <exception cref="CommandException">It is no directory on a drive.</exception>
+    public EncryptedDirectory(string path)
+    {
+        TreeEntry entry = new FileTree(path).Root;
+        Path = entry.Path;
+        if (entry.Type != ModeBits.Directory)
+        {
+            throw new CommandException($"{Path} is not a directory");
+        }
+        _control = new EncryptionControl(entry.Open());
+        Outcome<EncryptionReport> report = _control.Describe();
+        Report = report.Failed ? throw Refusal(Path, report.Error) : report.Value;
+    }
+
+    public string Path { get; }
+
+    public EncryptionReport Report { get; }
+
+    public static CommandException Refusal(string path, Errno error) => new(error switch
+    {
+        Errno.ENOTTY => $"{path} is not on a drive of BFS, or an earlier release has mounted it",
+        Errno.EPROTO => "not all replicas know encryption yet: \"bfs status\" says which builds they are",
+        Errno.ENOTEMPTY => $"{path} is not empty, or has \"user.\" attributes. Encrypt a new directory, and move the "
+            + "files into it",
+        Errno.EPERM => $"only root and the owner of {path} change its encryption, and not while chattr protects it",
+        Errno.ENOKEY => $"this machine has no key for {path}, or its keyring is damaged. Run this on a machine that "
+            + "has a grant, or run \"bfs encryption unlock\" first",
+        Errno.EMLINK => $"{path} has had {KeyringLayout.MaxEntries - 1} grants, which is the most. Encrypt a new "
+            + "directory, and move the files into it",
+        Errno.ENOSPC => $"there is no room for the keyring of {path}: the drive is full, or the directory's ACLs and "
+            + "extended attributes are too large",
+        Errno.EAGAIN => $"another machine has just changed the grants of {path}; run this again",
+        Errno.EROFS => $"{path} is in a snapshot, or on a mount that is read-only",
+        _ => $"{path}: {Native.ErrorText((int)error)}",
+    });
+
+    /// <exception cref="CommandException">The directory is not one that was encrypted.</exception>
+    public Keyring RequireKeyring() => Report switch
+    {
+        { State: EncryptionState.Plain } => throw new CommandException($"{Path} is not encrypted"),
+        _ when !Report.Has(EncryptionState.Root) => throw new CommandException(
+            $"{Path} is below an encrypted directory; name that one (bfs encryption list)"),
+        _ => Report.Keyring ?? throw new CommandException($"the keyring of {Path} is damaged; restore a snapshot"),
+    };
+
+    public Outcome<byte[]> TryCall(uint command, ReadOnlySpan<byte> arguments)
+    {
+        long begun = Stopwatch.GetTimestamp();
+        Outcome<byte[]> result = _control.Call(command, arguments);
+        while (result.Error == Errno.EPROTO && Stopwatch.GetElapsedTime(begun) < s_agreeTime)
+        {
+            Thread.Sleep(s_pause);
+            result = _control.Call(command, arguments);
+        }
+        return result;
+    }
+
+    /// <exception cref="CommandException">The message says why it has failed.</exception>
+    public void Call(uint command, ReadOnlySpan<byte> arguments)
+    {
+        if (TryCall(command, arguments) is { Failed: true } failure)
+        {
+            throw Refusal(Path, failure.Error);
+        }
+    }
+
+    public void Dispose() => _control.Dispose();
+}

@@ -1,0 +1,136 @@
+using System.CommandLine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
+using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Commands.Encrypting;
+
+/// <summary>bfs encryption grant and revoke.</summary>
+[SupportedOSPlatform("linux")]
+internal static class GrantCommands
+{
+    public static Command Grant()
+    {
+        Argument<string> path = EncryptionCommands.DirectoryArgument();
+        Argument<string> name = new("CLIENT") { Description = "Its name or number, as in bfs client list" };
+        Option<string?> expected = new("--fingerprint")
+        {
+            Description = "Refuse unless the client's key has this one, which bfs encryption list shows on its machine",
+            HelpName = "TEXT",
+        };
+        Command command = new Command("grant", "Give a client the keys of an encrypted directory. Run it on a machine "
+            + "that has them.") { path, name, expected, Cli.ClusterOption() }.WithExamples("""
+            bfs encryption grant ~/bfs/private laptop
+            """);
+        command.SetAction(parsed =>
+        {
+            using EncryptedDirectory directory = new(parsed.GetValue(path)!);
+            Keyring keyring = RequireKeys(directory);
+            ClientInfo client = Find(Grantees.MembersAt(parsed.GetValue(path)!, Cli.Directory(parsed)),
+                parsed.GetValue(name)!);
+            Grantee grantee = new(Keyring.FingerprintOf(client.PublicKey.Span), client);
+            if (parsed.GetValue(expected) is { } typed && !Grantees.IsFingerprint(typed, grantee.FingerprintText))
+            {
+                throw new CommandException($"the key of {grantee.Name} has the fingerprint {grantee.FingerprintText}, "
+                    + "not the one given; nothing was changed");
+            }
+            if (keyring.Grants(client.PublicKey.Span))
+            {
+                Output.Say($"{grantee.Name} has a grant already, with the fingerprint {grantee.FingerprintText}");
+                return;
+            }
+            if (parsed.GetValue(expected) is null && !Console.IsInputRedirected)
+            {
+                Confirm(grantee);
+            }
+            directory.Call(EncryptionCalls.Grant, client.PublicKey.Span);
+            Output.Say($"granted {directory.Path} to {grantee.Name}, whose key has the fingerprint "
+                + grantee.FingerprintText);
+        });
+        return command;
+    }
+
+    public static Command Revoke()
+    {
+        Argument<string> path = EncryptionCommands.DirectoryArgument();
+        Argument<string> name = new("CLIENT")
+        {
+            Description = "Its name or number, or its fingerprint in bfs encryption list",
+        };
+        Command command = new Command("revoke", "Take a client's grant away, and start a new key for all that is "
+            + "written from now on.") { path, name, Cli.ClusterOption() }.WithExamples("""
+            bfs encryption revoke ~/bfs/private laptop
+            """);
+        command.SetAction(parsed =>
+        {
+            using EncryptedDirectory directory = new(parsed.GetValue(path)!);
+            Keyring keyring = RequireKeys(directory);
+            ClusterConfig members = Grantees.MembersAt(parsed.GetValue(path)!, Cli.Directory(parsed));
+            Grantee[] all = Grantees.Of(keyring, members);
+            Grantee revoked = FindGrant(all, members, parsed.GetValue(name)!, directory.Path);
+            if (revoked.Fingerprint.AsSpan().SequenceEqual(Keyring.FingerprintOf(directory.Report.OwnKey)))
+            {
+                throw new CommandException("this machine would make the new key, and so know it; revoke its grant on "
+                    + "another machine");
+            }
+            // A keyring has only fingerprints, so a client that has left the cluster cannot get the new key.
+            Grantee[] kept = Array.FindAll(all, other => other != revoked && other.Client is not null);
+            directory.Call(EncryptionCalls.Revoke,
+                [.. BitConverter.GetBytes(keyring.Layout.Serial),
+                .. kept.SelectMany(other => other.Client!.PublicKey.ToArray())]);
+            foreach (Grantee ended in all.Except(kept))
+            {
+                Output.Say($"revoked the grant of {ended.Name}, with the fingerprint {ended.FingerprintText}");
+            }
+            Output.Say($"new data and names in {directory.Path} are under key {keyring.Layout.Keys + 1}. To move the "
+                + $"present ones to it: bfs rewrite {directory.Path}");
+        });
+        return command;
+    }
+
+    private static Keyring RequireKeys(EncryptedDirectory directory)
+    {
+        Keyring keyring = directory.RequireKeyring();
+        return directory.Report.Has(EncryptionState.Unlocked) ? keyring
+            : throw EncryptedDirectory.Refusal(directory.Path, Errno.ENOKEY);
+    }
+
+    private static ClientInfo Find(ClusterConfig members, string name)
+    {
+        ClientId id = ClientNames.Find(members, name);
+        return members.FindClient(id) is { Exists: true } client ? client
+            : throw UsageError.Of($"there is no client {id.Value}: see bfs client list");
+    }
+
+    private static Grantee FindGrant(Grantee[] all, ClusterConfig members, string name, string path)
+    {
+        if (Array.Find(all, grantee => Grantees.IsFingerprint(name, grantee.FingerprintText)) is { } byFingerprint)
+        {
+            return byFingerprint;
+        }
+        // Its grant outlives a client's revocation from the cluster.
+        ClientInfo[] named = [.. members.Clients.Where(client => client is { PublicKey.IsEmpty: false, Owner: null }
+            && (client.Name.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase)
+            || $"{client.Id.Value}" == name.Trim()))];
+        Grantee[] found = Array.FindAll(all, grantee => Array.Exists(named,
+            client => grantee.Fingerprint.AsSpan().SequenceEqual(Keyring.FingerprintOf(client.PublicKey.Span))));
+        return found is [var only] ? only : throw UsageError.Of(
+            $"{(found.Length == 0 ? "no" : "more than one")} client \"{UserText.Of(name)}\" has a grant "
+            + $"for {path}; give a fingerprint of \"bfs encryption list\"");
+    }
+
+    private static void Confirm(Grantee grantee)
+    {
+        Console.Error.Write($"The key of {grantee.Name} has the fingerprint {grantee.FingerprintText}. Does \"bfs "
+            + "encryption list\" show the same on that machine? [y/N] ");
+        if (Console.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+        {
+            throw new CommandException("nothing was changed");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
+using BfsCore;
+using BfsCore.FileEncryption;
+using BfsCore.Hosting;
+
+namespace BfsClient.Commands.Encrypting;
+
+/// <summary>A grant of a keyring.</summary>
+/// <param name="Client">Null if no client of the cluster has its key any more.</param>
+internal sealed record Grantee(byte[] Fingerprint, ClientInfo? Client)
+{
+    public string FingerprintText => PublicKeyText.FingerprintOfDigest(Fingerprint);
+
+    public string Name => Client is null ? "a former client"
+    : $"client {Client.Id.Value} \"{UserText.Of(Client.Name)}\"";
+}
+
+/// <summary>Matches the grants of keyrings with the cluster's clients.</summary>
+internal static class Grantees
+{
+    /// <summary>The present members of the cluster whose drive has a path.</summary>
+    /// <param name="cluster">For mounts whose source does not name their cluster's directory.</param>
+    public static ClusterConfig MembersAt(string path, ClusterDirectory cluster) =>
+        new MemberChanges(MountFinder.Find(path, cluster).Directory).Members;
+
+    /// <param name="members">Null if they are not known.</param>
+    public static Grantee[] Of(Keyring keyring, ClusterConfig? members)
+    {
+        ILookup<string, ClientInfo> byKey =
+            (members?.Clients ?? []).Where(client => client is { Exists: true, Owner: null })
+            .ToLookup(client => Convert.ToHexString(Keyring.FingerprintOf(client.PublicKey.Span)));
+        return [.. Enumerable.Range(0, keyring.Layout.Grants).Select(grant =>
+            keyring.Layout.Fingerprint(grant).ToArray())
+            .Select(fingerprint => new Grantee(fingerprint, byKey[Convert.ToHexString(fingerprint)].FirstOrDefault()))];
+    }
+
+    /// <summary>Ignores case, spaces and dashes.</summary>
+    public static bool IsFingerprint(string typed, string fingerprint) =>
+        string.Concat(typed.Where(char.IsLetterOrDigit))
+            .Equals(string.Concat(fingerprint.Where(char.IsLetterOrDigit)), StringComparison.OrdinalIgnoreCase);
+}

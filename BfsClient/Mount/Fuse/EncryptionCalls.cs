@@ -1,0 +1,46 @@
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Fuse;
+
+/// <summary>
+/// The ioctl(2) commands of <c>bfs encryption</c>, numbered after the <see cref="RewriteCalls"/>. Each takes a length
+/// u16 and its arguments, and returns the length of its result.
+/// </summary>
+internal static class EncryptionCalls
+{
+    public const int BufferBytes = 4096;
+
+    /// <summary>
+    /// Returns <see cref="EncryptionState"/> u8, the keyring's identifier u32, the client's public key as a name, and a
+    /// root's keyring.
+    /// </summary>
+    public const uint Describe = First;
+
+    /// <summary>Takes the public key of the recovery key.</summary>
+    public const uint Enable = First + 1;
+
+    /// <summary>Takes a client's public key.</summary>
+    public const uint Grant = First + 2;
+
+    /// <summary>Takes the keyring's serial number u32, and the public keys that keep their grants.</summary>
+    public const uint Revoke = First + 3;
+
+    /// <summary>Takes the recovery key, and returns the <see cref="Errno"/> i32 of the client's grant.</summary>
+    public const uint Unlock = First + 4;
+
+    /// <summary>Takes a name in the directory, and returns the stored one.</summary>
+    public const uint FindStoredName = First + 5;
+
+    private const uint First = 0xc000_4207 | (BufferBytes << 16);
+
+    public static bool Includes(uint command) => command is >= Describe and <= FindStoredName;
+}
+
+[Flags]
+internal enum EncryptionState : byte
+{
+    Plain = 0,
+    Encrypted = 1,
+    Root = 2,
+    Unlocked = 4,
+}

@@ -1,0 +1,50 @@
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Fuse;
+
+/// <summary>Executes the <see cref="EncryptionCalls"/>.</summary>
+internal static class EncryptionRequests
+{
+    public static async ValueTask<Outcome<byte[]>> ExecuteAsync(FileOperations files, FuseRequest request, uint command,
+        byte[] arguments)
+    {
+        (KeyringOperations keyrings, Credentials cred) = (files.Keyrings, files.CredentialsOf(request.Caller));
+        FileHandle node = request.Node;
+        switch (command)
+        {
+            case EncryptionCalls.Describe:
+                Outcome<EncryptionStatus> status = await keyrings.DescribeAsync(cred, node, request);
+                return status.Failed ? status.Error : Encode(status.Value);
+            case EncryptionCalls.Enable:
+                return new(await keyrings.EnableAsync(cred, node, arguments, request), []);
+            case EncryptionCalls.Grant:
+                return new(await keyrings.GrantAsync(cred, node, arguments, request), []);
+            case EncryptionCalls.Revoke when arguments.Length % KeyringLayout.PointBytes == sizeof(uint):
+                byte[][] kept = [.. arguments[sizeof(uint)..].Chunk(KeyringLayout.PointBytes)];
+                return new(await keyrings.RevokeAsync(cred, node, BitConverter.ToUInt32(arguments), kept, request), []);
+            case EncryptionCalls.Unlock when arguments.Length == RecoveryKey.SecretBytes:
+                Outcome<Errno> grant = await keyrings.UnlockAsync(cred, node, new RecoveryKey(arguments), request);
+                return new(grant.Error, BitConverter.GetBytes((int)grant.Value));
+            case EncryptionCalls.FindStoredName:
+                return await keyrings.FindStoredNameAsync(cred, node, arguments, request);
+            default:
+                return Errno.EINVAL;
+        }
+    }
+
+    private static byte[] Encode(EncryptionStatus status)
+    {
+        EncryptionState state = (status.Mark.Exists ? EncryptionState.Encrypted : EncryptionState.Plain)
+            | (status.Mark.IsRoot ? EncryptionState.Root : 0) | (status.IsUnlocked ? EncryptionState.Unlocked : 0);
+        byte[] result = new byte[EncryptionCalls.BufferBytes];
+        WireWriter writer = new(result);
+        writer.U8((byte)state);
+        writer.U32(status.Mark.Keyring);
+        writer.Name(status.OwnKey);
+        writer.Bytes(status.Keyring is { } keyring ? keyring.Bytes : default);
+        return result[..writer.Length];
+    }
+}

@@ -1,0 +1,187 @@
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsCore;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Vfs;
+
+/// <summary>The calls on names and symbolic links, which it encrypts in an encrypted directory.</summary>
+internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, KeyTable keys, StoredNames stored,
+    InodeReader reader, AttributeOperations attributes, NameOperations names)
+{
+    /// <summary>Whether an entry of an encrypted directory is encrypted with it. Only lying replicas say no.</summary>
+    public static bool Belongs(in EncryptionMark directory, in FileAttributes entry) =>
+        !EncryptionMark.AppliesTo(entry.Mode)
+            || (entry.Encryption.SharesKeysWith(directory) && !entry.Encryption.IsRoot);
+
+    public ValueTask<Outcome<FileAttributes>> LookupAsync(in Credentials cred, FileHandle parent,
+    ReadOnlySpan<byte> name,
+        CallToken? call)
+    {
+        if (name.Length > FileLimits.MaxNameBytes || !marks.IsKnownPlain(parent))
+        {
+            return LookUpStoredAsync(cred, parent, name.ToArray(), call);
+        }
+        ValueTask<Outcome<FileAttributes>> found = attributes.LookupAsync(cred, parent, name, call);
+        if (!found.IsCompletedSuccessfully)
+        {
+            return AwaitPlainAsync(found, cred, parent, name.ToArray(), call);
+        }
+        Outcome<FileAttributes> cached = found.Result;
+        return cached.Error == Errno.ENOKEY ? AwaitPlainAsync(new(cached), cred, parent, name.ToArray(), call)
+            : new(marks.Present(cached));
+    }
+
+    /// <param name="op">Mknod or Mkdir.</param>
+    public ValueTask<Outcome<FileAttributes>> CreateAsync(FileOp op, Credentials cred, FileHandle parent, byte[] name,
+        uint mode, uint rdev, CallToken? call) =>
+            marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call,
+            place => names.CreateAsync(new CreateMutation(op, cred, parent, place.Name, mode, rdev)
+            {
+                Salt = NewSalt(place.Mark),
+            }, call)));
+
+    public ValueTask<Outcome<FileAttributes>> SymlinkAsync(Credentials cred, FileHandle parent, byte[] name,
+        byte[] target, CallToken? call) => marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call,
+            place => SymlinkAsync(cred, place, target, call)));
+
+    /// <summary>Creates a link under a name that is stored as it is.</summary>
+    public ValueTask<Outcome<FileAttributes>> SymlinkAsync(in Credentials cred, in StoredPlace place, byte[] target,
+        CallToken? call)
+    {
+        ulong? salt = NewSalt(place.Mark);
+        if (salt is not null && target.Length > 0)
+        {
+            if (place.Keys.Tree?.WriteKey is not { } key)
+            {
+                return new(Errno.ENOKEY);
+            }
+            using FileCipher cipher = new(salt.Value);
+            target = cipher.EncryptLink(key, target, entropy);
+        }
+        return names.CreateAsync(
+            new CreateMutation(FileOp.Symlink, cred, place.Directory, place.Name, mode: 0, target: target) { Salt =
+            salt },
+            call);
+    }
+
+    /// <summary>Without the key, the target is the beginning of the stored one.</summary>
+    public async ValueTask<Outcome<int>> ReadLinkAsync(Credentials cred, FileHandle link, Memory<byte> target,
+        CallToken? call)
+    {
+        Outcome<FileKeys> known = await keys.GetAsync(cred, link, isCurrent: false, call);
+        if (known.Failed || !known.Value.Mark.Exists)
+        {
+            return known.Failed ? known.Error : await reader.ReadLinkAsync(cred, link, target, call);
+        }
+        byte[] text = new byte[EncryptedBlocks.MaxLinkBytes];
+        Outcome<int> length = await reader.ReadLinkAsync(cred, link, text, call);
+        if (length.Failed)
+        {
+            return length;
+        }
+        using FileCipher cipher = new(known.Value.Mark.Salt);
+        byte[]? plain = known.Value.Keys is { } chain ? cipher.DecryptLink(chain, text.AsSpan(0, length.Value))
+            : text[..(int)EncryptedBlocks.PlainLinkSize((ulong)length.Value)];
+        return plain is not null && plain.AsSpan().TryCopyTo(target.Span) ? plain.Length : Errno.EIO;
+    }
+
+    public async ValueTask<Outcome<FileAttributes>> LinkAsync(Credentials cred, FileHandle file, FileHandle parent,
+        byte[] name, CallToken? call)
+    {
+        Outcome<EncryptionMark> source = await marks.GetAsync(cred, file, isCurrent: false, call);
+        Errno status = source.Value.Exists ? await CheckBoundaryAsync(cred, file, parent, call) : Errno.Ok;
+        return status != Errno.Ok ? status : marks.Present(await stored.UseAsync(cred, parent, name, adds: true, call,
+            place => names.LinkAsync(new LinkMutation(cred, file, parent, place.Name), call)));
+    }
+
+    /// <inheritdoc cref="NameOperations.RemoveAsync" path="/param"/>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Errno> RemoveAsync(FileOp op, Credentials cred, FileHandle parent, byte[] name,
+        FileHandle seen, CallToken? call) => (await stored.UseAsync<Unit>(cred, parent, name, adds: false, call,
+            async place => await names.RemoveAsync(op, cred, parent, place.Name, seen, call))).Error;
+
+    /// <inheritdoc cref="NameOperations.RenameAsync" path="/param"/>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Errno> RenameAsync(Credentials cred, FileHandle parent, byte[] name, FileHandle newParent,
+        byte[] newName, RenameFlags flags, FileHandle seen, CallToken? call)
+    {
+        if (parent != newParent && await CheckBoundaryAsync(cred, parent, newParent, call)
+            is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
+        return (await stored.UseAsync(cred, parent, name, adds: false, call,
+            from => stored.UseAsync<Unit>(cred, newParent, newName, adds: true, call,
+                async to => await names.RenameAsync(cred, parent, from.Name, newParent, to.Name, flags, seen, call))))
+            .Error;
+    }
+
+    /// <summary>Decrypts the name of a directory, where the mount can.</summary>
+    public async ValueTask<Outcome<FoundName>> PresentAsync(Credentials cred, ValueTask<Outcome<FoundName>> pending,
+        CallToken? call)
+    {
+        Outcome<FoundName> found = await pending;
+        if (found.Failed)
+        {
+            return found;
+        }
+        FileKeys known = (await keys.GetAsync(cred, found.Value.Directory, isCurrent: false, call)).Value;
+        ReadOnlyMemory<byte> name = found.Value.Name;
+        return found.Value with
+        {
+            Name = known.Keys?.DecryptName(known.Mark, name.Span)
+                ?? name[..Math.Min(name.Length, FileLimits.MaxNameBytes)],
+        };
+    }
+
+    /// <returns>Null in a plain directory.</returns>
+    public ulong? NewSalt(in EncryptionMark directory)
+    {
+        if (!directory.Exists)
+        {
+            return null;
+        }
+        Span<byte> random = stackalloc byte[sizeof(ulong)];
+        entropy.Fill(random);
+        return BitConverter.ToUInt64(random) >> (64 - EncryptionMark.SaltBits);
+    }
+
+    /// <summary>The replicas check it too, but would see the new name of a file that is to leave.</summary>
+    private async ValueTask<Errno> CheckBoundaryAsync(Credentials cred, FileHandle one, FileHandle other,
+        CallToken? call)
+    {
+        Outcome<EncryptionMark> first = await marks.GetAsync(cred, one, isCurrent: false, call);
+        Outcome<EncryptionMark> second = first.Failed ? first
+            : await marks.GetAsync(cred, other, isCurrent: false, call);
+        if (second.Failed)
+        {
+            return second.Error;
+        }
+        return first.Value.SharesKeysWith(second.Value) ? Errno.Ok : Errno.EXDEV;
+    }
+
+    /// <summary>The directory may have been encrypted since the mount saw it.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<FileAttributes>> AwaitPlainAsync(ValueTask<Outcome<FileAttributes>> pending,
+        Credentials cred, FileHandle parent, byte[] name, CallToken? call)
+    {
+        Outcome<FileAttributes> found = await pending;
+        if (found.Error != Errno.ENOKEY)
+        {
+            return marks.Present(found);
+        }
+        Outcome<EncryptionMark> current = await marks.GetAsync(cred, parent, isCurrent: true, call);
+        return current.Failed ? current.Error : await LookUpStoredAsync(cred, parent, name, call);
+    }
+
+    private ValueTask<Outcome<FileAttributes>> LookUpStoredAsync(Credentials cred, FileHandle parent, byte[] name,
+        CallToken? call) => stored.UseAsync(cred, parent, name, adds: false, call, async place =>
+        {
+            Outcome<FileAttributes> found = await attributes.LookupAsync(cred, parent, place.Name, call);
+            bool isForeign = !found.Failed && place.Mark.Exists && !StoredNames.LeadsOut(parent, name)
+                && !Belongs(place.Mark, found.Value);
+            return isForeign ? Errno.EIO : marks.Present(found);
+        });
+}

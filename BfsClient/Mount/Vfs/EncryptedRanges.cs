@@ -1,0 +1,127 @@
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+using static BfsCore.FileProtocol.EncryptedBlocks;
+
+namespace BfsClient.Mount.Vfs;
+
+/// <summary>Truncations, fallocate and the search for holes, whose offsets differ in an encrypted file.</summary>
+internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes, OpenInodeTable inodes, OpenFiles files,
+    EncryptedOpens opens, BlockReader blocks, AttributeOperations attributes, RangeOperations ranges,
+    SeekOperations seeks)
+{
+    /// <inheritdoc cref="FileOperations.SetAttrAsync"/>
+    public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Credentials cred, FileHandle file,
+        in AttributeChange change,
+        CallToken? call) => (change.Mask & SetAttrMask.Size) == 0 || marks.IsKnownPlain(file)
+            ? marks.PresentAsync(attributes.SetAsync(cred, file, change, call))
+            : marks.PresentAsync(ResizeAsync(cred, file, change, call));
+
+    /// <inheritdoc cref="FileOperations.AllocateAsync"/>
+    public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
+        CallToken? call)
+    {
+        (ulong first, ulong from) = Math.DivRem(offset, PlainBytes);
+        if (change != AllocateChange.Free)
+        {
+            return await ranges.AllocateAsync(file, first * StoredBytes,
+                StoredSize(offset + length) - (first * StoredBytes),
+                change, call);
+        }
+        (ulong last, ulong to) = Math.DivRem(offset + length, PlainBytes);
+        if (first == last)
+        {
+            return await ClearAsync(file, first, (int)from..(int)to, call);
+        }
+        Errno status = Errno.Ok;
+        if (from > 0)
+        {
+            status = await ClearAsync(file, first++, (int)from.., call);
+        }
+        if (status == Errno.Ok && first < last)
+        {
+            status = await ranges.AllocateAsync(file, first * StoredBytes, (last - first) * StoredBytes, change, call);
+        }
+        return status == Errno.Ok && to > 0 ? await ClearAsync(file, last, ..(int)to, call) : status;
+    }
+
+    /// <inheritdoc cref="FileOperations.SeekAsync"/>
+    public async ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call)
+    {
+        Outcome<ulong> found = await seeks.SeekAsync(file, StoredOffset(offset), target, call);
+        return found.Failed ? found : PlainSize(found.Value);
+    }
+
+    private async ValueTask<Outcome<FileAttributes>> ResizeAsync(Credentials cred, FileHandle handle,
+    AttributeChange change,
+        CallToken? call)
+    {
+        Outcome<EncryptionMark> mark = await marks.GetAsync(cred, handle, isCurrent: false, call);
+        if (mark.Failed || !mark.Value.Exists)
+        {
+            return mark.Failed ? mark.Error : await attributes.SetAsync(cred, handle, change, call);
+        }
+        Outcome<OpenFile> file = await opens.BorrowAsync(cred, handle, mark.Value, call);
+        if (file.Failed)
+        {
+            return file.Error;
+        }
+        (ulong index, ulong kept) = Math.DivRem(change.SizeBytes, PlainBytes);
+        change = change with { SizeBytes = StoredSize(change.SizeBytes) };
+        Outcome<FileAttributes> resized = kept == 0 ? await attributes.SetAsync(cred, handle, change, call)
+            : await EditAsync(file.Value, index, (int)kept.., change, call);
+        files.Release(file.Value);
+        return resized;
+    }
+
+    private async ValueTask<Errno> ClearAsync(OpenFile file, ulong index, Range cleared, CallToken? call)
+    {
+        uint setId = file.Inode.SetId;
+        Errno status = (await EditAsync(file, index, cleared, truncation: default, call)).Error;
+        inodes.ReportSetIdChange(file.Inode, setId);
+        return status;
+    }
+
+    /// <summary>
+    /// Clears a range of a block. With a truncation the block ends there. Even a block that stays as it is must be a
+    /// condition: another mount may be filling it.
+    /// </summary>
+    private async ValueTask<Outcome<FileAttributes>> EditAsync(OpenFile file, ulong index, Range cleared,
+        AttributeChange truncation, CallToken? call)
+    {
+        bool truncates = truncation.Mask != SetAttrMask.None;
+        if (truncates && file.Inode.Encrypted!.Tree.WriteKey is null)
+        {
+            return file.Handle.IsOfSnapshot() ? Errno.EROFS : Errno.ENOKEY;
+        }
+        await writes.FlushAsync(file.Inode);
+        byte[] plain = new byte[PlainBytes];
+        for (KnownBlock? conflict = null; ;)
+        {
+            Outcome<BaseBlock> found = await blocks.FindAsync(file, index, conflict, call);
+            Outcome<int> decrypted = found.Failed ? found.Error
+                : await blocks.DecryptAsync(file, index, found.Value.Block.Bytes, plain, call);
+            if (decrypted.Failed)
+            {
+                return decrypted.Error;
+            }
+            // The truncation itself decides about setuid and setgid.
+            using BlockUpdate update = new() { Truncation = truncation, KeepsSetId = truncates };
+            update.Expect(index, found.Value.Block.Version);
+            int length = FileCipher.UsedBytesOf(found.Value.Block.Bytes) - HeaderBytes;
+            if (cleared.Start.Value < length)
+            {
+                length = truncates ? cleared.Start.Value : length;
+                plain.AsSpan(cleared).Clear();
+                file.Inode.Encrypted!.Encrypt(index, plain.AsSpan(0, length), update.Add(index, HeaderBytes + length));
+            }
+            Outcome<FileAttributes> result = await attributes.MutateAsync(new BlockMutation(file, update), call);
+            if (result.Error != Errno.ECHANGED)
+            {
+                return result;
+            }
+            conflict = update.Conflict;
+        }
+    }
+}

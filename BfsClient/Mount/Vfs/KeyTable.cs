@@ -1,0 +1,200 @@
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Vfs;
+
+/// <summary>What a call has found out about the keys of a file or directory.</summary>
+/// <param name="Tree">Null for a plain file, and for one whose root the mount has not passed.</param>
+/// <param name="Keys">Null unless the mount may use the file.</param>
+internal readonly record struct FileKeys(EncryptionMark Mark, EncryptedTree? Tree = null, KeyChain? Keys = null);
+
+/// <summary>
+/// The keys of the encrypted directories that this mount has entered. It reads their keyrings, and follows grants and
+/// revocations (docs/internals/encryption.md, "New keys").
+/// </summary>
+/// <param name="nowMicros">A monotonic clock.</param>
+internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader reader,
+    EncryptionMarks marks, Func<long> nowMicros, Action<string> warn)
+{
+    /// <summary>For so long a root's number of keys is believed without a lease.</summary>
+    private const long TtlMicros = 1_000_000;
+
+    private readonly Dictionary<uint, EncryptedTree> _trees = [];
+
+    /// <inheritdoc cref="EncryptionMarks.GetAsync" path="/param"/>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Outcome<FileKeys>> GetAsync(Credentials cred, FileHandle file, bool isCurrent,
+        CallToken? call)
+    {
+        Outcome<EncryptionMark> mark = await marks.GetAsync(cred, file, isCurrent, call);
+        return mark.Failed ? mark.Error : await GetAsync(cred, file, mark.Value, call);
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Outcome<FileKeys>> GetAsync(Credentials cred, FileHandle file, EncryptionMark mark,
+        CallToken? call)
+    {
+        marks.Note(mark);
+        if (mark.IsRoot && NoteRoot(file, mark) is null)
+        {
+            return Errno.EIO;
+        }
+        if (!mark.Exists || !_trees.TryGetValue(mark.Keyring, out EncryptedTree? tree))
+        {
+            return new FileKeys(mark);
+        }
+        Errno status = await RefreshAsync(cred, tree, file, mark.Key, call);
+        return status != Errno.Ok ? status : new FileKeys(mark, tree, tree.KeysFor(file));
+    }
+
+    /// <returns>Null if another directory has the same identifier: its keys must not be taken for this one's.</returns>
+    private TreeRoot? NoteRoot(FileHandle root, in EncryptionMark mark)
+    {
+        if (!_trees.TryGetValue(mark.Keyring, out EncryptedTree? tree))
+        {
+            _trees[mark.Keyring] = tree = new EncryptedTree(mark);
+        }
+        return tree.Mark.IsAlike(mark) ? tree.NoteRoot(root) : null;
+    }
+
+    /// <summary>A name for the log, with the keys that are at hand; null if there are none.</summary>
+    public byte[]? DecryptName(FileHandle directory, EncryptionMark mark, ReadOnlyMemory<byte> stored) =>
+        _trees.GetValueOrDefault(mark.Keyring)?.KeysFor(directory)?.DecryptName(mark, stored.Span);
+
+    /// <summary>Whether <see cref="RefreshAsync"/> would send nothing for a live file.</summary>
+    public bool IsCurrent(EncryptedTree tree)
+    {
+        foreach (TreeRoot root in tree.LiveRoots)
+        {
+            if (!IsCurrent(root, wantedKey: 0))
+            {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    /// <summary>Reads the keyrings that may have changed.</summary>
+    /// <param name="wantedKey">A key that the file is said to need.</param>
+    public async ValueTask<Errno> RefreshAsync(Credentials cred, EncryptedTree tree, FileHandle file, int wantedKey,
+        CallToken? call)
+    {
+        if (file.IsOfSnapshot() && tree.SnapshotRootOf(file) is { } own)
+        {
+            Errno status = own.KeyCount > 0 ? Errno.Ok : await LoadAsync(cred, tree, own, call);
+            if (status != Errno.Ok || own.IsUnlocked)
+            {
+                return status;
+            }
+        }
+        // Backwards, because a removed root leaves the list.
+        for (int i = tree.LiveRoots.Count - 1; i >= 0; i = Math.Min(i, tree.LiveRoots.Count) - 1)
+        {
+            if (!IsCurrent(tree.LiveRoots[i], wantedKey)
+                && await LoadAsync(cred, tree, tree.LiveRoots[i], call) is not Errno.Ok and var failure)
+            {
+                return failure;
+            }
+        }
+        return Errno.Ok;
+    }
+
+    /// <returns>EIO if it is malformed.</returns>
+    public async ValueTask<Outcome<Keyring>> ReadKeyringAsync(Credentials cred, FileHandle root, CallToken? call)
+    {
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.GetExtended, cred, root);
+        writer.Name(KeyringLayout.AttributeName);
+        byte[] body = new byte[FileLimits.MaxExtendedBytes];
+        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, call);
+        if (result.Status != Errno.Ok)
+        {
+            return result.Status;
+        }
+        return Keyring.Parse(body.AsSpan(0, result.BodyBytes)) is { } keyring ? keyring : Errno.EIO;
+    }
+
+    /// <summary>A mount without a grant looks for one after every change.</summary>
+    private static bool Describes(TreeRoot root, in FileAttributes attributes) =>
+        attributes.Encryption.Key == root.KeyCount && (root.IsUnlocked || attributes.CtimeNanos == root.CtimeNanos);
+
+    private bool IsCurrent(TreeRoot root, int wantedKey)
+    {
+        if (root.IsRemoved)
+        {
+            return true;
+        }
+        if (!cache.Inodes.TryGetLeased(root.Handle, out FileAttributes leased))
+        {
+            return root.IsUnlocked && wantedKey <= root.KeyCount && nowMicros() - root.CheckedMicros < TtlMicros;
+        }
+        if (!Describes(root, leased) || leased.Nlink == 0)
+        {
+            return false;
+        }
+        root.CheckedMicros = nowMicros();
+        return true;
+    }
+
+    private async ValueTask<Errno> LoadAsync(Credentials cred, EncryptedTree tree, TreeRoot root, CallToken? call)
+    {
+        long begunMicros = nowMicros();
+        Outcome<FileAttributes> found = await reader.OpenAsync(cred, root.Handle, withContent: false, call);
+        if (found.Error == Errno.ESTALE || (!found.Failed && found.Value.Nlink == 0))
+        {
+            tree.NoteRemoved(root);
+            return Errno.Ok;
+        }
+        if (found.Failed)
+        {
+            return found.Error;
+        }
+        if (Describes(root, found.Value))
+        {
+            root.CheckedMicros = begunMicros;
+            return Errno.Ok;
+        }
+        Outcome<Keyring> keyring = await ReadKeyringAsync(cred, root.Handle, call);
+        // A restore creates the root before it gives it the keyring.
+        if (keyring.Failed && keyring.Error != Errno.ENODATA)
+        {
+            return keyring.Error;
+        }
+        if (own is not null && !keyring.Failed && keyring.Value.Grants(own.PublicKey))
+        {
+            own.BeforeUnlock?.Invoke();
+            if (keyring.Value.Open(tree.Mark, own.PublicKey, own.Signer) is { } keys)
+            {
+                Errno status = await UnlockDurablyAsync(cred, root, keys, call);
+                return status == Errno.EAGAIN ? await LoadAsync(cred, tree, root, call) : status;
+            }
+            warn($"the keyring of the directory with inode number {root.Handle.LiveInode()} is not authentic");
+        }
+        (root.KeyCount, root.CtimeNanos) = (found.Value.Encryption.Key, found.Value.CtimeNanos);
+        return Errno.Ok;
+    }
+
+    /// <summary>If a power failure undid a new key, nothing that was written under it could ever be read.</summary>
+    /// <returns>EAGAIN if the keyring has other keys by now.</returns>
+    public async ValueTask<Errno> UnlockDurablyAsync(Credentials cred, TreeRoot root, KeyChain keys, CallToken? call)
+    {
+        if (!root.Handle.IsOfSnapshot())
+        {
+            Errno status = await syncer.SyncAsync(cred, root.Handle);
+            Outcome<Keyring> durable = status != Errno.Ok ? status : await ReadKeyringAsync(cred, root.Handle, call);
+            if (durable.Failed)
+            {
+                return durable.Error;
+            }
+            if (!durable.Value.IsAuthentic(keys))
+            {
+                return Errno.EAGAIN;
+            }
+        }
+        (root.Keys, root.KeyCount, root.CheckedMicros) = (keys, keys.Count, nowMicros());
+        return Errno.Ok;
+    }
+}

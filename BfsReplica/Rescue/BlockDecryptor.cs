@@ -1,0 +1,23 @@
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Rescue;
+
+/// <summary>Decrypts the content of one file. A block that is not authentic becomes zeros.</summary>
+internal sealed class BlockDecryptor(FileCipher cipher, KeyChain keys)
+{
+    private readonly byte[] _plain = new byte[EncryptedBlocks.PlainBytes];
+
+    public long FailedBlocks { get; private set; }
+
+    /// <returns>Valid until the next call.</returns>
+    public ReadOnlySpan<byte> Decrypt(long index, ReadOnlySpan<byte> block)
+    {
+        if (!cipher.TryDecrypt(keys, (ulong)index, block, _plain))
+        {
+            Array.Clear(_plain);
+            FailedBlocks++;
+        }
+        return _plain.AsSpan(0, (int)EncryptedBlocks.PlainSize((ulong)block.Length));
+    }
+}

@@ -1,0 +1,105 @@
+using System.Text;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+using BfsCore.State;
+using BfsSim;
+using BfsTests.Fuse;
+using BfsTests.Rescue;
+using ChunkedDrive = BfsTests.Fuse.ChunkedDrive;
+using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+
+namespace BfsTests.Encrypted;
+
+/// <summary>The rescue of an encrypted directory: with its recovery key, and later by the independent script.</summary>
+public sealed class EncryptedRescueTests : IDisposable
+{
+    private const long DriveBytes = 8 << 20;
+
+    private static readonly string s_longName = new('n', 255), s_longTarget = new('t', 4095);
+
+    private readonly EncryptedDrive _drive = new(sizeBytes: DriveBytes);
+    private readonly StoredDrive _stored = new(DriveBytes);
+    private readonly byte[] _data = ChunkedDrive.Data(100_000);
+    private readonly FileHandle _file;
+
+    /// <summary>Some of everything is under each of two keys.</summary>
+    public EncryptedRescueTests()
+    {
+        KeyedMount mount = _drive.Owner;
+        _drive.MountWithGrant();
+        FileHandle directory = mount.Mkdir(_drive.Top, "secret");
+        _file = mount.Save(directory, s_longName, _data);
+        mount.Ok(mount.Files.SymlinkAsync(KeyedMount.Root, directory, "link"u8, KeyedMount.Bytes(s_longTarget)));
+        mount.SetXattr(_file, "user.a=b", "secret");
+        _drive.RevokeAllBut();
+        mount.Save(_drive.Top, "small", "secret");
+        mount.Save(FileHandle.Root, "plain", "text");
+        mount.Ok(mount.Files.LinkAsync(KeyedMount.Root, _file, directory, "hard"u8));
+        OpenFile sparse = mount.Timed.Create("sparse", directory);
+        mount.Write(sparse, 3_000_000, "secret"u8);
+        mount.Truncate(sparse.Handle, 5_000_000);
+        mount.Close(sparse);
+    }
+
+    public void Dispose()
+    {
+        _stored.Dispose();
+        _drive.Dispose();
+    }
+
+    [Fact]
+    public void The_recovery_key_gives_plaintext_and_so_does_the_script_from_an_archive_without_it()
+    {
+        string replica = Save();
+        var without = new Rescued(replica);
+        Assert.Equal(-1, without.Archive.AsSpan().IndexOf("secret"u8));
+        Assert.Contains(without.Report.Findings, finding => finding.Text.StartsWith("/private is encrypted"));
+        Assert.Empty(without.Report.DamagedFiles);
+        Assert.False(Rescued.Check(replica).IsDamaged);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "encrypted.tar"), without.Archive);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "rescued.tar"),
+            new Rescued([replica], keys: [_drive.Recovery]).Archive);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "data"), _data);
+
+        Assert.Equal(string.Concat(Enumerable.Repeat("text secret 2 4096 5000000 secret 1\n", 2)),
+        Shell.Run(_stored.Root, $$"""
+            echo {{_drive.Recovery.ToText()}} | '{{Repository.Root}}/scripts/decrypt-archive.py' encrypted.tar later.tar
+            for archive in rescued later; do
+              mkdir $archive; tar -xf $archive.tar -C $archive; cd $archive/private/secret
+              cmp hard ../../../data; cmp {{s_longName}} hard
+              echo $(cat ../../plain) $(cat ../small) $(stat -c %h hard) $(readlink link | wc -c) $(stat -c %s sparse) \
+                $(tail -c +3000001 sparse | tr -d '\0') \
+                $(grep -ac 'SCHILY.xattr.user.a%3Db=secret$' ../../../$archive.tar)
+              cd ../../..
+            done
+            diff -r --no-dereference rescued later
+            """));
+    }
+
+    [Fact]
+    public void A_wrong_recovery_key_is_refused_and_an_altered_block_is_reported()
+    {
+        byte[] block = _drive.StoredBlock(_file, 1);
+        block[50] ^= 1;
+        _drive.ReplaceBlock(_file, 1, block);
+        string replica = Save();
+
+        Assert.Contains("opens no directory", Assert.Throws<IOException>(
+            () => new Rescued([replica], keys: [RecoveryKey.Generate(new SimRandom(9))])).Message);
+        var rescued = new Rescued([replica], keys: [_drive.Recovery]);
+        Assert.Contains(rescued.Report.DamagedFiles, damage =>
+            damage.Problem.StartsWith("1 blocks were written as zeros"));
+    }
+
+    private string Save()
+    {
+        StateRegion from = _drive.Drive.Region, to = _stored.Files.Pages.Window(0, DriveBytes);
+        for (long at = 0; at < DriveBytes; at += 4096)
+        {
+            to.SetPage(at, from.Read(at, 4096));
+        }
+        return _stored.SaveAndStop();
+    }
+}
