@@ -6,7 +6,7 @@ Usage: decrypt-archive.py ENCRYPTED.tar PLAIN.tar < RECOVERY-KEY
 Needs the package "cryptography", 37 or later. Directories of other recovery keys stay as they are. It writes holes as
 zeros, and stops at the first thing that is not authentic.
 """
-import base64, hashlib, hmac, io, os, re, struct, sys, tarfile, urllib.parse
+import base64, hashlib, hmac, os, re, struct, sys, tarfile, urllib.parse
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, AESSIV
@@ -67,16 +67,16 @@ def name(keys, salt, stored):
     return text(plain)
 
 
-class Plaintext(io.RawIOBase):
+class Plaintext:
     def __init__(self, keys, salt, stored):
         self.blocks = (block(keys, salt, i, data) for i, data in enumerate(iter(lambda: stored.read(4096), b"")))
+        self.rest = b""
 
-    def readable(self): return True
-
-    def readinto(self, buffer):
-        plain = next(self.blocks, b"")
-        buffer[:len(plain)] = plain
-        return len(plain)
+    def read(self, count):
+        while len(self.rest) < count:
+            self.rest += next(self.blocks)
+        taken, self.rest = self.rest[:count], self.rest[count:]
+        return taken
 
 
 def decrypt(source, target, recovery):
@@ -107,7 +107,7 @@ def decrypt(source, target, recovery):
             elif entry.issym():
                 entry.linkname = text(block(keys, salt, 2**64 - 1, unbase64(entry.linkname)))
             else:
-                content = io.BufferedReader(Plaintext(keys, salt, content))
+                content = Plaintext(keys, salt, content)
                 entry.size = entry.size // 4096 * 4064 + max(entry.size % 4096 - 32, 0)
         entry.pax_headers = records
         target.addfile(entry, content)

@@ -45,9 +45,8 @@ internal static class EncryptionList
             string own = PublicKeyText.Fingerprint(directory.Report.OwnKey);
             if (parsed.GetValue(json))
             {
-                Console.Out.WriteLine(
-                    new JsonObject { ["fingerprint"] = own, ["directories"] =
-                    new JsonArray([.. rows.Select(JsonOf)]) });
+                JsonArray directories = new([.. rows.Select(JsonOf)]);
+                Console.Out.WriteLine(new JsonObject { ["fingerprint"] = own, ["directories"] = directories });
                 return;
             }
             Output.Say($"this machine's key has the fingerprint {own}");

@@ -3,6 +3,7 @@ using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
@@ -80,9 +81,10 @@ internal static class GrantCommands
             }
             // A keyring has only fingerprints, so a client that has left the cluster cannot get the new key.
             Grantee[] kept = Array.FindAll(all, other => other != revoked && other.Client is not null);
-            directory.Call(EncryptionCalls.Revoke,
-                [.. BitConverter.GetBytes(keyring.Layout.Serial),
-                .. kept.SelectMany(other => other.Client!.PublicKey.ToArray())]);
+            byte[] keptKeys = [.. kept.SelectMany(other => other.Client!.PublicKey.ToArray())];
+            directory.Call(EncryptionCalls.Revoke, [.. BitConverter.GetBytes(keyring.Layout.Serial), .. keptKeys]);
+            // For so long other mounts may still write under the old key.
+            Thread.Sleep(TimeSpan.FromMicroseconds(KeyTable.TtlMicros));
             foreach (Grantee ended in all.Except(kept))
             {
                 Output.Say($"revoked the grant of {ended.Name}, with the fingerprint {ended.FingerprintText}");

@@ -1,5 +1,7 @@
 using System.Buffers;
+using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsCore.FileProtocol.EncryptedBlocks;
@@ -8,8 +10,10 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads and writes of encrypted files.</summary>
 internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffer writes, ChunkedFileReader reader,
-    BlockReader blocks, DataOperations contents)
+    BlockReader blocks, DataOperations contents, BackgroundWork work)
 {
+    private readonly HashSet<EncryptedTree> _refreshing = [];
+
     /// <inheritdoc cref="FileOperations.ReadAsync"/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination,
@@ -34,8 +38,7 @@ internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffe
 
     /// <inheritdoc cref="FileOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends,
-        bool mayContinue)
+        bool appends, bool mayContinue)
     {
         EncryptedTree tree = file.Inode.Encrypted!.Tree;
         if (!keys.IsCurrent(tree))
@@ -44,6 +47,24 @@ internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffe
         }
         return tree.WriteKey is null ? new(Errno.ENOKEY)
             : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
+    }
+
+    /// <summary>Pages of a map can neither wait nor be refused, so a new key applies to those that follow.</summary>
+    public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId)
+    {
+        EncryptedTree tree = file.Inode.Encrypted!.Tree;
+        if (!keys.IsCurrent(tree) && _refreshing.Add(tree))
+        {
+            work.Start(RefreshAsync(file.Opener, tree, file.Handle));
+        }
+        return contents.WritePagesAsync(file, offset, data, keepSetId);
+    }
+
+    private async ValueTask RefreshAsync(Credentials cred, EncryptedTree tree, FileHandle file)
+    {
+        // After a failure the next pages try again.
+        _ = await keys.RefreshAsync(cred, tree, file, wantedKey: 0, call: null);
+        _refreshing.Remove(tree);
     }
 
     /// <summary>A file that stays open must not go on under a key that was revoked.</summary>

@@ -6,5 +6,4 @@ namespace BfsClient.Mount.Vfs;
 /// </summary>
 internal sealed record EncryptionLayer(EncryptionMarks Marks, EncryptedNames Names, EncryptedListings Listings,
     EncryptedOpens Opens, EncryptedData Data, EncryptedRanges Ranges, EncryptedXattrs Xattrs,
-    KeyringOperations Keyrings,
-    KeyRewriter Rewriter);
+    KeyringOperations Keyrings, KeyRewriter Rewriter);

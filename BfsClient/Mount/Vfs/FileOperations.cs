@@ -207,7 +207,8 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// mount that a loss has made read-only does not refuse them, but counts them as lost.
     /// </summary>
     public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
-        contents.WritePagesAsync(file, offset, data, keepSetId);
+        file.Mark.Exists ? encrypted.Data.WritePagesAsync(file, offset, data, keepSetId)
+            : contents.WritePagesAsync(file, offset, data, keepSetId);
 
     /// <summary>
     /// A server-side copy. Returns the bytes copied, 0 at the end of the source. After EOPNOTSUPP the caller must read

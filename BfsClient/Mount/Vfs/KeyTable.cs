@@ -20,7 +20,7 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
     EncryptionMarks marks, Func<long> nowMicros, Action<string> warn)
 {
     /// <summary>For so long a root's number of keys is believed without a lease.</summary>
-    private const long TtlMicros = 1_000_000;
+    public const long TtlMicros = 1_000_000;
 
     private readonly Dictionary<uint, EncryptedTree> _trees = [];
 
@@ -93,7 +93,9 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         // Backwards, because a removed root leaves the list.
         for (int i = tree.LiveRoots.Count - 1; i >= 0; i = Math.Min(i, tree.LiveRoots.Count) - 1)
         {
-            if (!IsCurrent(tree.LiveRoots[i], wantedKey)
+            // Copies whose keys differ take no writes, so the removal of one must be noticed at once.
+            bool isBlocked = tree.LiveRoots.Count > 1 && tree.WriteKey is null;
+            if ((isBlocked || !IsCurrent(tree.LiveRoots[i], wantedKey))
                 && await LoadAsync(cred, tree, tree.LiveRoots[i], call) is not Errno.Ok and var failure)
             {
                 return failure;

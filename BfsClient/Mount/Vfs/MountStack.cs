@@ -99,7 +99,7 @@ internal sealed class MountStack
         EncryptedOpens encryptedOpens = new(options.Entropy, keys, storedNames, encryptedNames, files, opens);
         EncryptedXattrs encryptedXattrs = new(options.Entropy, marks, keys, xattrs);
         EncryptionLayer encrypted = new(marks, encryptedNames, new EncryptedListings(marks, keys, listings),
-            encryptedOpens, new EncryptedData(cache, keys, _writes, reader, blocks, contents),
+            encryptedOpens, new EncryptedData(cache, keys, _writes, reader, blocks, contents, _work),
             new EncryptedRanges(marks, _writes, _open, files, encryptedOpens, blocks, attributes, ranges, seeks),
             encryptedXattrs, new KeyringOperations(options, marks, keys, mutator, storedNames),
             new KeyRewriter(options, keys, leases, _writes, InodeReader, DirectoryReader, reader, blocks, storedNames,

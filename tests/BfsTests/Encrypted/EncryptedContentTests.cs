@@ -28,8 +28,9 @@ public sealed class EncryptedContentTests
         for (int seed = 0; seed < TestSize.Of(3, 60); seed++)
         {
             using EncryptedDrive drive = new(delegates, layout, driveBytes, seed: seed);
+            bool isSoft = seed % 3 == 2;
             KeyedMount[] mounts =
-                [drive.Owner, drive.MountWithGrant(delegates, seed % 3 == 2 ? ChunkedDrive.Soft : null)];
+                [drive.Owner, drive.MountWithGrant(delegates && !isSoft, isSoft ? ChunkedDrive.Soft : null)];
             SimRandom random = new((ulong)seed);
             FileHandle handle = drive.Owner.Save(drive.Top, "f", "");
             List<byte> model = [];

@@ -23,9 +23,8 @@ internal sealed class EncryptedDrive : IDisposable
 
     /// <param name="layout">See <see cref="ChunkedDrive.Pages"/>.</param>
     /// <param name="isWhole">The drive's root is encrypted instead.</param>
-    public EncryptedDrive(bool delegates = false, int layout = ChunkedDrive.Pages, long sizeBytes =
-        TestDrive.SmallBytes,
-        bool isWhole = false, int seed = 0)
+    public EncryptedDrive(bool delegates = false, int layout = ChunkedDrive.Pages,
+        long sizeBytes = TestDrive.SmallBytes, bool isWhole = false, int seed = 0)
     {
         _seed = seed;
         Drive = new(sizeBytes) { CanLosePower = true, CarriesBulk = true, DataFragments = layout };
@@ -53,8 +52,8 @@ internal sealed class EncryptedDrive : IDisposable
         KeySigner key = RecoveryKey.Generate(random).CreatePair();
         return new KeyedMount(Drive, key.PublicKey, new TimedMount(Drive, delegates, adjust: (options, client) =>
         {
-            options = options with { Chunks = _stores.Connect(client.Id), Key = new(key.PublicKey, key), Entropy =
-                random };
+            ClientKey own = new(key.PublicKey, key);
+            options = options with { Chunks = _stores.Connect(client.Id), Key = own, Entropy = random };
             return adjust?.Invoke(options) ?? options;
         }));
     }

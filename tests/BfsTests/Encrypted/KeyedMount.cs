@@ -64,9 +64,11 @@ internal sealed class KeyedMount(TestDrive drive, byte[] publicKey, TimedMount m
     public void Write(OpenFile file, long offset, ReadOnlySpan<byte> data) =>
         Ok(Files.WriteAsync(file, (ulong)offset, data, keepSetId: false, file.Appends));
 
-    public void Truncate(FileHandle file, long size) => Assert.Equal((ulong)size,
-        Ok(Files.SetAttrAsync(Root, file, new AttributeChange(SetAttrMask.Size, 0, 0, 0, (ulong)size, 0,
-        0))).SizeBytes);
+    public void Truncate(FileHandle file, long size)
+    {
+        AttributeChange change = new(SetAttrMask.Size, 0, 0, 0, (ulong)size, 0, 0);
+        Assert.Equal((ulong)size, Ok(Files.SetAttrAsync(Root, file, change)).SizeBytes);
+    }
 
     public void Close(OpenFile file)
     {

@@ -43,6 +43,24 @@ public sealed class RevocationTests
     }
 
     [Fact]
+    public void A_mount_that_only_writes_pages_of_a_map_follows_a_new_key()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount kept = drive.MountWithGrant();
+        drive.MountWithGrant();
+        OpenFile file = kept.Timed.Create("f", drive.Top);
+        drive.RevokeAllBut(kept);
+        drive.Drive.Idle(1.01);
+
+        kept.Ok(kept.Files.WritePagesAsync(file, 0, new byte[4096], keepSetId: false));
+        drive.Drive.Idle(0.5);
+        kept.Ok(kept.Files.WritePagesAsync(file, 8192, "text"u8, keepSetId: false));
+        kept.Close(file);
+
+        Assert.Equal(2, FileCipher.KeyOf(drive.StoredBlock(file.Handle, 2)));
+    }
+
+    [Fact]
     public void A_mount_that_has_missed_a_new_key_creates_no_second_file_of_one_name()
     {
         using EncryptedDrive drive = new();
@@ -192,6 +210,7 @@ public sealed class RevocationTests
 
         Assert.Equal(["changed", "replaced"], mount.List(drive.Top));
         Assert.Equal(("one", "two"), (mount.Text(drive.Top, "changed"), mount.Text(drive.Top, "replaced")));
+        drive.Drive.Idle(1.01);
         Assert.Equal(Errno.ENOKEY, revoked.Find(drive.Top, "changed").Error);
     }
 

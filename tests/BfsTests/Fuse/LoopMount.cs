@@ -19,7 +19,7 @@ internal sealed class LoopMount : IDisposable
     /// <param name="drive">Null: it has one of its own.</param>
     public LoopMount(bool strict = false, int slots = 64, long attributeMicros = 1_000_000, long timeoutMicros = 0,
         TestDrive? drive = null, int client = 0, long nowMicros = 1, long? maxDataBytes = null,
-        int maxInodes = 1 << 17)
+        int maxInodes = 1 << 17, ClientKey? key = null)
     {
         (Drive, _ownsDrive) = (drive ?? new TestDrive(TestDrive.SmallBytes), drive is null);
         Client = Drive[client];
@@ -28,6 +28,7 @@ internal sealed class LoopMount : IDisposable
         MountStackOptions options = new(attributeMicros, strict, Root)
         {
             MaxInodes = maxInodes,
+            Key = key,
             MaxDataBytes = maxDataBytes,
             RoundTripMicros = () => RoundTripMicros,
             HasDelegation = () => HasDelegation,

@@ -16,11 +16,12 @@ internal sealed class WindowsDrive : IDisposable
     private readonly LoopMount _here;
     private readonly LoopMount _there;
 
-    public WindowsDrive(long sizeBytes = 256 << 20)
+    /// <param name="key">Of both mounts, as for two mounts of one machine.</param>
+    public WindowsDrive(long sizeBytes = 256 << 20, ClientKey? key = null)
     {
         _drive = new TestDrive(sizeBytes) { FollowsWallClock = true };
-        _here = new LoopMount(drive: _drive);
-        _there = new LoopMount(drive: _drive, client: 1, attributeMicros: 0);
+        _here = new LoopMount(drive: _drive, key: key);
+        _there = new LoopMount(drive: _drive, client: 1, attributeMicros: 0, key: key);
         Assert.Equal(Errno.Ok, _here.Wait(_here.Stack.StartAsync()));
         // The root belongs to whoever made the cluster.
         var owner = new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid, 0, User, User, 0, 0, 0);
