@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The recipe of docs/guide/privacy.md: gocryptfs on the drive. See usage below.
+# The commands of docs/guide/privacy.md, and an intruder on each replica. See usage below.
 set -euo pipefail
 export LC_ALL=C
 
@@ -11,9 +11,9 @@ usage() {
   cat <<CUT
 Usage: scripts/privacy-trial.sh
 
-Follows docs/guide/privacy.md on a temporary drive. Shows that every replica's files have the name and content of a plain
-file, that none has those of a file in gocryptfs or the password, and that a second mount reads the encrypted files,
-also after a restart of the replicas. Needs gocryptfs. Everything is removed at the end.
+Follows docs/guide/privacy.md on a temporary drive: grants, mistakes, SQLite on two mounts, a revocation, a restore, a
+rescue and a new cluster. Shows that the files and the memory of every replica have the name and content of a plain
+file, and nothing of an encrypted directory. Only root can search the memory. Everything is removed at the end.
 
 The exit code is 0 only if all of that holds.
 CUT
@@ -24,86 +24,170 @@ case "${1:-}" in
   -h | --help) usage; exit 0 ;;
   *) misused "unknown argument '$1'" ;;
 esac
-command -v gocryptfs >/dev/null || die "gocryptfs is not found; install it"
+need_programs sqlite3:sqlite3 setfattr:attr /usr/bin/python3:python3
+/usr/bin/python3 -c 'import cryptography' 2>/dev/null || install_packages python3-cryptography
 
-throwaway_cluster privacy 64M
+throwaway_cluster privacy 128M --data copies
 other=$scratch/other
-mkdir "$other" "$scratch/private" "$scratch/private-elsewhere"
+private=$drive/private
+mkdir "$other"
 clean_up() {
-  for place in "$scratch/private" "$scratch/private-elsewhere"; do fusermount3 -uz "$place" 2>/dev/null || true; done
   run_bfs unmount --lazy "$other" >/dev/null 2>&1 || true
+  run_bfs cluster stop --force --cluster "$scratch/home" >/dev/null 2>&1 || true
   throw_away
 }
 trap clean_up EXIT
 
 # The secrets are random, so that the replicas' copies of their program cannot contain them.
 word() { od -An -N12 -tx1 /dev/urandom | tr -d ' '; }
-password=$(word) plain_name=$(word) plain_text=$(word) directory=$(word) name=$(word) text=$(word) target=$(word)
-echo "$password" >"$scratch/password"
-plain_chunk=$(word)
-printf "$text%.0s\n" $(seq 40000) >"$scratch/large"
-printf "$plain_chunk%.0s\n" $(seq 40000) >"$scratch/plain-large"
+plain_name=$(word) plain_text=$(word) plain_chunk=$(word)
+directory=$(word) name=$(word) text=$(word) target=$(word) attribute=$(word) value=$(word) row=$(word)
+printf "$text%.0s\n" $(seq 100000) >"$scratch/large"
+printf "$plain_chunk%.0s\n" $(seq 100000) >"$scratch/plain-large"
 
-# unlock DRIVE PLACE: mounts the encrypted directory.
-unlock() {
-  gocryptfs -q -nosyslog -passfile "$scratch/password" -sharedstorage -config "$scratch/private.conf" \
-    "$1/private" "$2"
+# refused TEXT COMMAND...: the command fails, and says so.
+refused() {
+  local said
+  ! said=$("${@:2}" 2>&1) || die "'${*:2}' has succeeded"
+  [[ $said == *"$1"* ]] || die "'${*:2}' says: $said"
 }
 
-# words_at REPLICA: which of the words its files contain. With -z, a run of zeros is not one huge line.
-words_at() {
-  printf '%s\n' "$plain_name" "$plain_text" "$plain_chunk" "$password" "$directory" "$name" "$text" "$target" |
-    grep -rahozF -D skip -f - "$BFS_HOME/replica-$1" | tr '\0' '\n' | sort -u || true
+# memory_of PID: the pages of its writable memory that are in use.
+memory_of() {
+  /usr/bin/python3 - "$1" <<'CUT'
+import sys
+process = f"/proc/{sys.argv[1]}/"
+with open(process + "mem", "rb", 0) as memory, open(process + "pagemap", "rb", 0) as pages:
+    for span, rights, *_ in map(str.split, open(process + "maps").readlines()):
+        start, end = (int(address, 16) // 4096 for address in span.split("-"))
+        if rights.startswith("rw"):
+            pages.seek(8 * start)
+            # The highest two bits of a page's entry say that it is present or swapped out.
+            for page, flags in enumerate(pages.read(8 * (end - start))[7::8], start):
+                if flags >= 0x40:
+                    try:
+                        memory.seek(4096 * page)
+                        sys.stdout.buffer.write(memory.read(4096))
+                    except OSError:
+                        pass
+CUT
 }
 
-# inspect WHEN: what an intruder finds on each replica.
-inspect() {
-  local replica found
+# search WHAT FILE...: they have the plain file's name and content, and no secret. With -z, a run of zeros is not one
+# huge line.
+search() {
+  local found
+  found=$(grep -rahozF -D skip -f "$scratch/words" "${@:2}" | tr '\0' '\n' | sort -u || true)
+  [[ $found == *$plain_name* && $found == *$plain_text* ]] || die "the search misses a plain file in $1"
+  ! grep -qvxF -e "$plain_name" -e "$plain_text" -e "$plain_chunk" <<<"$found" || die "there is plaintext in $1"
+}
+
+search_files() {
+  for replica in 0 1 2 3; do search "the files of replica $replica" "$BFS_HOME/replica-$replica"; done
+  grep -rqaF "$plain_chunk" "$BFS_HOME"/replica-*/chunks || die "the search misses a plain chunk"
+  ! grep -rqaF "$key" "$BFS_HOME" -D skip || die "the recovery key is in $BFS_HOME"
+  say "$1: each replica's files have a plain file's name and content, and no secret"
+}
+
+search_memory() {
+  [ "$(id -u)" = 0 ] || return 0
   for replica in 0 1 2 3; do
-    found=$(words_at $replica)
-    [[ $found == *$plain_name* && $found == *$plain_text* && $found == *$plain_chunk* ]] ||
-      die "the search misses a plain file $1"
-    [ "$(wc -l <<<"$found")" = 3 ] || die "replica $replica has plaintext $1"
+    memory_of "$(tr -dc 0-9 <"$BFS_HOME/replica-$replica/replica.pid")" | search "the memory of replica $replica" -
   done
-  say "$1: each replica has the plain file's name and content, and no secret"
+  say "so has each replica's memory"
 }
 
 # reads PLACE: the encrypted files are there.
 reads() {
-  cmp "$scratch/large" "$1/large" && [ "$(cat "$1/$directory/$name")" = "$text" ] &&
-    [ "$(readlink "$1/link")" = "$target" ] || die "$1 does not have the files"
+  cmp "$scratch/large" "$1/large" && diff -r "$scratch/tree" "$1/tree" &&
+    [ "$(cat "$1/$directory/$name")" = "$text" ] && [ "$(readlink "$1/link")" = "$target" ] &&
+    [ "$(getfattr --absolute-names --only-values -n "user.$attribute" "$1/large")" = "$value" ] &&
+    [ "$(sqlite3 -readonly "$1/rows.db" 'select count(*) from rows')" = 300 ] || die "$1 does not have the files"
+}
+
+# extracts ARCHIVE: so are they in this archive.
+extracts() {
+  rm -rf "$scratch/extracted"
+  mkdir "$scratch/extracted"
+  tar -xf "$1" --xattrs --xattrs-include='user.*' -C "$scratch/extracted"
+  reads "$scratch/extracted/private"
 }
 
 run_bfs cluster start >/dev/null
-run_bfs mount "$drive" >/dev/null
-mkdir "$drive/private"
-gocryptfs -q -passfile "$scratch/password" -init -config "$scratch/private.conf" "$drive/private"
-unlock "$drive" "$scratch/private"
-
+run_bfs mount "$drive" --client 1024 -o xattr >/dev/null
+run_bfs mount "$other" --client 1025 -o xattr >/dev/null
+mkdir "$private" "$drive/another"
 echo "$plain_text" >"$drive/$plain_name"
 cp "$scratch/plain-large" "$drive/plain-large"
-mkdir "$scratch/private/$directory"
-echo "$text" >"$scratch/private/$directory/$name"
-ln -s "$target" "$scratch/private/link"
-cp "$scratch/large" "$scratch/private/large"
+refused "is not empty" run_bfs encryption enable "$drive"
+key=$(run_bfs encryption enable "$private" 2>/dev/null)
+wrong_key=$(run_bfs encryption enable "$drive/another" 2>/dev/null)
+printf '%s\n' "$plain_name" "$plain_text" "$plain_chunk" "$directory" "$name" "$text" "$target" "$attribute" "$value" \
+  "$row" >"$scratch/words"
+
+mkdir "$private/$directory"
+echo "$text" >"$private/$directory/$name"
+ln -s "$target" "$private/link"
+cp "$scratch/large" "$private/large"
+setfattr -n "user.$attribute" -v "$value" "$private/large"
+cp -r "$scratch/tree" "$drive/tree"
+mv "$drive/tree" "$private/"
+
+before=$(run_bfs encryption list "$private")
+refused "no client" run_bfs encryption grant "$private" nobody
+refused "not the one given" run_bfs encryption grant "$private" 1025 --fingerprint 0000
+refused "is not the recovery key" run_bfs encryption unlock "$other/private" <<<"$wrong_key"
+refused "mistyped" run_bfs encryption unlock "$other/private" <<<"$(tr A-Z B-ZA <<<"$key")"
+refused "Required key not available" touch "$other/private/new"
+[ "$(run_bfs encryption list "$private")" = "$before" ] || die "a mistake has changed the grants"
+say "mistakes are refused, and change nothing"
+
+run_bfs encryption grant "$private" 1025 </dev/null >/dev/null
+sqlite3 "$private/rows.db" 'create table rows (text)'
+writers=()
+for place in "$drive" "$other" "$drive" "$other" "$drive" "$other"; do
+  printf "insert into rows values ('$row');%.0s\n" $(seq 50) |
+    sqlite3 -bail -cmd '.timeout 300000' "$place/private/rows.db" &
+  writers+=($!)
+done
+for writer in "${writers[@]}"; do wait "$writer"; done
+reads "$other/private"
+say "with a grant a second mount reads the files, and SQLite on both loses no row"
+
+run_bfs snapshot create before --mount "$drive" >/dev/null
+run_bfs encryption revoke "$private" 1025 >/dev/null
+run_bfs rewrite "$private" >/dev/null
+[ "$(ls "$other/private" | cut -c1 | sort -u)" = C ] || die "the revoked client sees names under the old key"
+reads "$private"
+reads "$drive/.snapshots/before/private"
+rm -r "$private/$directory" "$private/large"
+for path in "$directory" large; do run_bfs snapshot restore before "$private/$path" >/dev/null; done
+reads "$private"
+run_bfs encryption unlock "$other/private" <<<"$key" >/dev/null
+reads "$other/private"
+say "the files outlast a revocation, a rewrite and a restore, and the recovery key opens them"
+
 sync "$drive"
 run_bfs status --wait 60 >/dev/null
-inspect "while the replicas run"
-
-run_bfs mount "$other" >/dev/null
-unlock "$other" "$scratch/private-elsewhere"
-reads "$scratch/private-elsewhere"
-echo reply >"$scratch/private-elsewhere/reply"
-[ "$(cat "$scratch/private/reply")" = reply ] || die "the first mount misses the second one's file"
-say "a second mount reads the files, and the first one reads its reply"
-
-for place in private private-elsewhere; do fusermount3 -u "$scratch/$place"; done
+search_files "while the replicas run"
+search_memory
 for place in "$drive" "$other"; do run_bfs unmount "$place" >/dev/null; done
 run_bfs cluster stop >/dev/null
-inspect "after they have saved their state"
+search_files "after they have saved their state"
 
+run_bfs fsck 0 >/dev/null
+printf '%s\n' "$key" "$wrong_key" | run_bfs rescue 0 --decrypt --output "$scratch/plain.tar" >/dev/null
+extracts "$scratch/plain.tar"
+run_bfs rescue 0 --output "$scratch/encrypted.tar" >/dev/null 2>&1
+search "an archive without the key" "$scratch/encrypted.tar"
+/usr/bin/python3 "$BFS_ROOT/scripts/decrypt-archive.py" "$scratch/encrypted.tar" "$scratch/later.tar" <<<"$key"
+extracts "$scratch/later.tar"
+say "a rescue gives plaintext with the key, and without it an archive that can be decrypted later"
+
+BFS_HOME=$scratch/successor
+run_bfs cluster init --from "$scratch/home/replica-0" >/dev/null
 run_bfs cluster start >/dev/null
-run_bfs mount "$drive" >/dev/null
-unlock "$drive" "$scratch/private"
-reads "$scratch/private"
-say "the files are there after a restart"
+run_bfs mount "$drive" --wait 120 -o xattr >/dev/null
+run_bfs encryption unlock "$private" <<<"$key" >/dev/null
+reads "$private"
+say "a new cluster continues the drive, and the recovery key opens the directory there"

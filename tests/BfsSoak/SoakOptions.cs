@@ -38,6 +38,7 @@ internal sealed record SoakOptions
                           crash-only replicas instead of four Byzantine ones; leaves out restore, intruder and lie
           --replicas N    with it: 3 (default) or 5
           --data LAYOUT   pages, copies or coded; default: by the seed, or with --bfs that build's own
+          --encrypted     encrypt the whole drive, and search the replicas' files for plaintext at the end
           --size SIZE     size of the drive at the start; default 1G, or 768M if it is resized
           --report FILE   also write the summary to this file
           --keep DIR      keep the history and the logs in this directory
@@ -77,6 +78,8 @@ internal sealed record SoakOptions
 
     /// <summary>Null: the default.</summary>
     public string? ChosenData { get; init; }
+
+    public bool IsEncrypted { get; init; }
 
     /// <summary>The layout at the start. Null for another build, which may not know the option.</summary>
     public string? Data => ChosenData ?? (Seed % 4) switch
@@ -170,6 +173,7 @@ internal sealed record SoakOptions
                 "--activities" => options with { Activities = ParseList("activity", options.Activities, Value()) },
                 "--signals" => options with { Signals = ParseList("kind of signal", options.Signals, Value()) },
                 "--data" => options with { ChosenData = Value() },
+                "--encrypted" => options with { IsEncrypted = true },
                 "--size" => options with { Size = Value() },
                 "--report" => options with { Report = FullPath(name, Value()) },
                 "--keep" => options with { Keep = FullPath(name, Value()) },
@@ -197,7 +201,7 @@ internal sealed record SoakOptions
         + (Concurrency ? " --concurrency" + ProgramSelection : Selection("--faults", ToleratedFaults, faults))
         + string.Concat(Shape.Options.Select(word => $" {word}"))
         + (WindowSeconds == UsualWindowSeconds ? "" : $" --window {WindowSeconds}")
-        + (ChosenData is null ? "" : $" --data {ChosenData}")
+        + (ChosenData is null ? "" : $" --data {ChosenData}") + (IsEncrypted ? " --encrypted" : "")
         + (Size is null ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
 
     private static string NameOf<T>(T value) where T : struct, Enum => value.ToString().ToLowerInvariant();

@@ -22,7 +22,8 @@ internal sealed class MountCluster : IDisposable
 
     /// <param name="stallsPerMille">How often a thread of a mount's machine waits for milliseconds.</param>
     public MountCluster(SimOptions options, long driveBytes, IEnumerable<MountOptions> mounts, int stallsPerMille,
-        EventQueue events, SimRandom random, CacheLimits? caches = null, DataLayout data = DataLayout.Pages)
+        EventQueue events, SimRandom random, CacheLimits? caches = null, DataLayout data = DataLayout.Pages,
+        bool hasKeys = false)
     {
         (_events, _random) = (events, random);
         Scheduler = NewScheduler(stallsPerMille: 0);
@@ -41,7 +42,7 @@ internal sealed class MountCluster : IDisposable
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
             options, Network, NewKeys, () => new FileService(config), observer: null))];
         Mounts = [.. mounts.Select((mount, i) => new MountNode(i, mount, config, Network, NewKeys(), events,
-            new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new()))];
+            new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new(), hasKeys))];
 
         IKeyExchange NewKeys() => new SimKeyExchange(config.N, secret);
     }

@@ -8,6 +8,8 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.Crypto;
+using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting.Chunks;
 using BfsSim.Mounts.Checks;
@@ -37,7 +39,7 @@ internal sealed class MountNode : SimNode
     private Action<string>? _trace;
 
     public MountNode(int index, MountOptions options, ClusterConfig config, VirtualNetwork network, IKeyExchange keys,
-        EventQueue events, KernelModel kernel, SimRandom random, CacheLimits caches)
+        EventQueue events, KernelModel kernel, SimRandom random, CacheLimits caches, bool hasKey = false)
         : base(config.N + index, events, random, clockSkewMillis: 0)
     {
         (Index, Options, Kernel, _events) = (index, options, kernel, events);
@@ -53,6 +55,12 @@ internal sealed class MountNode : SimNode
             Chunks = _chunks,
             HasVersion8 = () => !Invoker.IsOfEarlierRelease && Invoker.Client.HasVersion8,
         };
+        if (hasKey)
+        {
+            KeySigner key = RecoveryKey.Generate(random).CreatePair();
+            files = files with { Key = new(key.PublicKey, key), Entropy = random.Fork() };
+            PublicKey = key.PublicKey;
+        }
         _stack = new MountStack(Invoker, files, NowMicros, After, Log);
         Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
         FuseSessionOptions session = new()
@@ -74,6 +82,8 @@ internal sealed class MountNode : SimNode
     }
 
     public int Index { get; }
+
+    public byte[] PublicKey { get; } = [];
 
     public string Name => $"mount {Index}";
 
@@ -147,6 +157,20 @@ internal sealed class MountNode : SimNode
             await Kernel.Scheduler.SleepAsync(5_000);
         }
         return created.Status;
+    }
+
+    /// <summary>As "bfs encryption" does: encrypts the drive's root, and grants it to the other mounts.</summary>
+    public async Task EncryptDriveAsync(IEnumerable<MountNode> others)
+    {
+        Credentials root = new(0, 0, []);
+        await EnterLoopAsync();
+        Errno status = await _stack.Files.Keyrings.EnableAsync(root, FileHandle.Root, PublicKey, call: null);
+        foreach (MountNode other in others.TakeWhile(_ => status == Errno.Ok))
+        {
+            status = await _stack.Files.Keyrings.GrantAsync(root, FileHandle.Root, other.PublicKey, call: null);
+        }
+        await Kernel.Scheduler.SleepAsync(1);
+        SimulationException.Require(status == Errno.Ok, $"{Name} cannot encrypt the drive: {status}");
     }
 
     /// <summary>As "bfs resume" does.</summary>

@@ -62,6 +62,9 @@ internal sealed record MountScenario
     /// <summary>And once more. In every other such range files have chunks.</summary>
     private const long FirstChunkSeed = 2 * FirstSmallCacheSeed;
 
+    /// <summary>And again. In every other such range the drive is encrypted.</summary>
+    private const long FirstEncryptedSeed = 2 * FirstChunkSeed;
+
     private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
         Step.SwapLinkedDirectory, Step.ExchangeDirectory];
 
@@ -134,8 +137,15 @@ internal sealed record MountScenario
 
     public DataLayout Data { get; init; } = DataLayout.Pages;
 
+    public bool IsEncrypted { get; init; }
+
     /// <summary>Where the first record is. In a file's second window, 64 KiB make a chunk.</summary>
-    public long FirstByte => Data == DataLayout.Pages ? 0 : ChunkWire.WindowBytes;
+    public long FirstByte => (Data, IsEncrypted) switch
+    {
+        (DataLayout.Pages, _) => 0,
+        (_, false) => ChunkWire.WindowBytes,
+        _ => (long)EncryptedBlocks.PlainSize(ChunkWire.WindowBytes),
+    };
 
     /// <summary>Of the new files, how many begin with one write of all records, which becomes a chunk.</summary>
     public int ChunkedFilesPerMille { get; init; }
@@ -149,6 +159,10 @@ internal sealed record MountScenario
     /// </summary>
     public static MountScenario Draw(long seed, SimRandom random)
     {
+        if (seed / FirstEncryptedSeed % 2 == 1)
+        {
+            return Draw(seed % FirstEncryptedSeed, random).WithEncryption();
+        }
         if (seed / FirstChunkSeed % 2 == 1)
         {
             return Draw(seed % FirstChunkSeed, random).WithChunks(random);
@@ -194,6 +208,7 @@ internal sealed record MountScenario
         + $"; {DriveMegabytes} MB, at home {AtHomePerMille} and snapshots {SnapshotsPerMille} per mille; {Caches}"
         + (Data == DataLayout.Pages ? "" : $"; data {Data}, chunked files {ChunkedFilesPerMille} and large writes "
             + $"{LargeWritesPerMille} per mille")
+        + (IsEncrypted ? "; encrypted" : "")
         + (EarlierMount is { } earlier ? $", mount {earlier} of an earlier release" : "")
         + (Episodes.Length == 0 ? "" : $"; episodes {string.Join(' ', Episodes)}, sendfile {SendfilesPerMille} per "
             + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads, races with {RacedChange}" : "")}");
@@ -270,6 +285,8 @@ internal sealed record MountScenario
         // A delegation then needs three times the free space.
         DriveMegabytes = 3 * DriveMegabytes,
     };
+
+    private MountScenario WithEncryption() => this with { IsEncrypted = true };
 
     private MountScenario WithChunks(SimRandom random) => this with
     {

@@ -44,7 +44,7 @@ internal sealed class MountSimulation : ISimulation
         _tree = new SharedTree(scenario, _events, _random.Fork());
         _snapshots = new SnapshotChecks(_tree);
         _cluster = new MountCluster(scenario.Cluster, scenario.DriveMegabytes << 20, scenario.Mounts,
-            scenario.StallsPerMille, _events, _random, scenario.Caches, scenario.Data);
+            scenario.StallsPerMille, _events, _random, scenario.Caches, scenario.Data, scenario.IsEncrypted);
         (_scheduler, _mounts) = (_cluster.Scheduler, _cluster.Mounts);
         foreach (MountNode mount in _mounts)
         {
@@ -80,6 +80,10 @@ internal sealed class MountSimulation : ISimulation
 
     private async Task RunAsync()
     {
+        if (_tree.Scenario.IsEncrypted)
+        {
+            await _mounts[0].EncryptDriveAsync(_mounts[1..]);
+        }
         await NewProgram(_mounts[0]).SetUpAsync();
         // The delegation is granted again ten seconds after a recall.
         await _scheduler.SleepAsync(_random.Choose(0, 6, 6) * Second);

@@ -35,6 +35,8 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         }
     }
 
+    public DriveEncryption Encryption { get; } = new(run);
+
     public Mount[] Working => [.. All.Where(m => !m.IsDoomed)];
 
     /// <summary>The working mounts that may act as root. An episode kills at most one of the two.</summary>
@@ -291,7 +293,9 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     {
         // mkdir fails on the mount point of a dead relay, which "bfs mount" has to clear.
         _ = Command.Run("mkdir", client.MountPoint);
-        return new Mount(run, client, $"{client.Machine.Name}.{Interlocked.Increment(ref _lives)}");
+        Mount mount = new(run, client, $"{client.Machine.Name}.{Interlocked.Increment(ref _lives)}");
+        Encryption.Open(client);
+        return mount;
     }
 
     private void Employ(Mount mount)

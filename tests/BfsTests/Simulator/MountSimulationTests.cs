@@ -33,6 +33,12 @@ public sealed class MountSimulationTests
         seed => Run(seed).Tally["operation ReadMasked"] > 0);
 
     [Fact]
+    [Trait("Category", "Slow")]
+    public void An_encrypted_drive_keeps_the_guarantees() =>
+        SeedSearch.Find(24000003, "a change of a part of a block", seed =>
+            Run(seed).Tally["operation WriteBlocks"] > 0);
+
+    [Fact]
     [Trait("Category", "Long")]
     public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
     {
