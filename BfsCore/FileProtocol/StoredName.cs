@@ -20,6 +20,7 @@ internal static class StoredName
     private const int AttributeBytes = 22;
 
     private static readonly SearchValues<byte> s_digits = SearchValues.Create(Digits);
+    private static readonly SearchValues<byte> s_ofRestore = SearchValues.Create("0123456789abcdef-"u8);
 
     /// <summary>The namespace of the extended attributes that are encrypted.</summary>
     public static ReadOnlySpan<byte> AttributePrefix => "user."u8;
@@ -45,7 +46,7 @@ internal static class StoredName
     /// <summary>Whether a restore has moved a file aside under this name, which it cannot encrypt.</summary>
     public static bool IsOfRestore(ReadOnlySpan<byte> name) =>
         name.StartsWith(".restore-"u8) && name[9..].Count((byte)'-') == 1
-        && !name[9..].ContainsAnyExcept("0123456789abcdef-"u8);
+        && !name[9..].ContainsAnyExcept(s_ofRestore);
 
     private static int KeyOfDigits(ReadOnlySpan<byte> text)
     {

@@ -118,7 +118,7 @@ internal static class GrantCommands
         // Its grant outlives a client's revocation from the cluster.
         ClientInfo[] named = [.. members.Clients.Where(client => client is { PublicKey.IsEmpty: false, Owner: null }
             && (client.Name.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase)
-            || $"{client.Id.Value}" == name.Trim()))];
+                || $"{client.Id.Value}" == name.Trim()))];
         Grantee[] found = Array.FindAll(all, grantee => Array.Exists(named,
             client => grantee.Fingerprint.AsSpan().SequenceEqual(Keyring.FingerprintOf(client.PublicKey.Span))));
         return found is [var only] ? only : throw UsageError.Of(

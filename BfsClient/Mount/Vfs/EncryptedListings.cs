@@ -44,8 +44,8 @@ internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, Li
             ReadOnlySpan<byte> name = NameOf(directory, entry);
             if (!name.IsEmpty)
             {
-                entry = new DirectoryEntry(entry.NextCookie, marks.Present(entry.Attributes), entry.HasValidAttributes,
-                    name);
+                FileAttributes attributes = marks.Present(entry.Attributes);
+                entry = new DirectoryEntry(entry.NextCookie, attributes, entry.HasValidAttributes, name);
                 return true;
             }
             directory.HasSkippedNames = true;

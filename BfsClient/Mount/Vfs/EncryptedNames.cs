@@ -16,8 +16,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
             || (entry.Encryption.SharesKeysWith(directory) && !entry.Encryption.IsRoot);
 
     public ValueTask<Outcome<FileAttributes>> LookupAsync(in Credentials cred, FileHandle parent,
-    ReadOnlySpan<byte> name,
-        CallToken? call)
+        ReadOnlySpan<byte> name, CallToken? call)
     {
         if (name.Length > FileLimits.MaxNameBytes || !marks.IsKnownPlain(parent))
         {
@@ -36,11 +35,8 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     /// <param name="op">Mknod or Mkdir.</param>
     public ValueTask<Outcome<FileAttributes>> CreateAsync(FileOp op, Credentials cred, FileHandle parent, byte[] name,
         uint mode, uint rdev, CallToken? call) =>
-            marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call,
-            place => names.CreateAsync(new CreateMutation(op, cred, parent, place.Name, mode, rdev)
-            {
-                Salt = NewSalt(place.Mark),
-            }, call)));
+        marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call, place => names.CreateAsync(
+            new CreateMutation(op, cred, parent, place.Name, mode, rdev) { Salt = NewSalt(place.Mark) }, call)));
 
     public ValueTask<Outcome<FileAttributes>> SymlinkAsync(Credentials cred, FileHandle parent, byte[] name,
         byte[] target, CallToken? call) => marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call,
@@ -60,10 +56,9 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
             using FileCipher cipher = new(salt.Value);
             target = cipher.EncryptLink(key, target, entropy);
         }
-        return names.CreateAsync(
-            new CreateMutation(FileOp.Symlink, cred, place.Directory, place.Name, mode: 0, target: target) { Salt =
-            salt },
-            call);
+        CreateMutation create =
+            new(FileOp.Symlink, cred, place.Directory, place.Name, mode: 0, target: target) { Salt = salt };
+        return names.CreateAsync(create, call);
     }
 
     /// <summary>Without the key, the target is the beginning of the stored one.</summary>
@@ -107,10 +102,10 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     public async ValueTask<Errno> RenameAsync(Credentials cred, FileHandle parent, byte[] name, FileHandle newParent,
         byte[] newName, RenameFlags flags, FileHandle seen, CallToken? call)
     {
-        if (parent != newParent && await CheckBoundaryAsync(cred, parent, newParent, call)
-            is not Errno.Ok and var refusal)
+        Errno boundary = parent == newParent ? Errno.Ok : await CheckBoundaryAsync(cred, parent, newParent, call);
+        if (boundary != Errno.Ok)
         {
-            return refusal;
+            return boundary;
         }
         return (await stored.UseAsync(cred, parent, name, adds: false, call,
             from => stored.UseAsync<Unit>(cred, newParent, newName, adds: true, call,

@@ -13,8 +13,8 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
 {
     /// <inheritdoc cref="FileOperations.SetAttrAsync"/>
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Credentials cred, FileHandle file,
-        in AttributeChange change,
-        CallToken? call) => (change.Mask & SetAttrMask.Size) == 0 || marks.IsKnownPlain(file)
+        in AttributeChange change, CallToken? call) =>
+        (change.Mask & SetAttrMask.Size) == 0 || marks.IsKnownPlain(file)
             ? marks.PresentAsync(attributes.SetAsync(cred, file, change, call))
             : marks.PresentAsync(ResizeAsync(cred, file, change, call));
 
@@ -25,9 +25,8 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
         (ulong first, ulong from) = Math.DivRem(offset, PlainBytes);
         if (change != AllocateChange.Free)
         {
-            return await ranges.AllocateAsync(file, first * StoredBytes,
-                StoredSize(offset + length) - (first * StoredBytes),
-                change, call);
+            ulong start = first * StoredBytes;
+            return await ranges.AllocateAsync(file, start, StoredSize(offset + length) - start, change, call);
         }
         (ulong last, ulong to) = Math.DivRem(offset + length, PlainBytes);
         if (first == last)
@@ -54,8 +53,7 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
     }
 
     private async ValueTask<Outcome<FileAttributes>> ResizeAsync(Credentials cred, FileHandle handle,
-    AttributeChange change,
-        CallToken? call)
+        AttributeChange change, CallToken? call)
     {
         Outcome<EncryptionMark> mark = await marks.GetAsync(cred, handle, isCurrent: false, call);
         if (mark.Failed || !mark.Value.Exists)

@@ -17,8 +17,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
             : GetEncryptedAsync(cred, file, name.ToArray(), value, call);
 
     public ValueTask<Errno> SetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
-    ExtendedChange change,
-        ReadOnlySpan<byte> value, CallToken? call) => IsPlain(file, name)
+        ExtendedChange change, ReadOnlySpan<byte> value, CallToken? call) => IsPlain(file, name)
             ? xattrs.SetAsync(cred, file, name, change, value, call)
             : SetEncryptedAsync(cred, file, name.ToArray(), change, value.ToArray(), call);
 
@@ -116,8 +115,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
     }
 
     private async ValueTask<Errno> SetEncryptedAsync(Credentials cred, FileHandle file, byte[] name,
-    ExtendedChange change,
-        byte[] value, CallToken? call)
+        ExtendedChange change, byte[] value, CallToken? call)
     {
         Outcome<FileKeys> found = await keys.GetAsync(cred, file, isCurrent: false, call);
         if (found.Failed || !found.Value.Mark.Exists)

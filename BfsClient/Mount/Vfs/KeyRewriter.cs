@@ -162,8 +162,8 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Lock
         byte[] newest = known.Keys[known.Mark.Key].EncryptName(known.Mark.Salt, name);
         bool renames = !newest.AsSpan().SequenceEqual(entry.Name);
         Errno status = !renames ? Errno.Ok
-            : await names.RenameAsync(cred, directory, entry.Name, directory, newest, RenameFlags.NoReplace, default,
-            call);
+            : await names.RenameAsync(cred, directory, entry.Name, directory, newest, RenameFlags.NoReplace,
+                default, call);
         // A link is encrypted under the key of its creation.
         bool replaces = (entry.Attributes.Mode & ModeBits.TypeMask) == ModeBits.Symlink
             && entry.Attributes.Encryption.FirstKey < known.Mark.Key;

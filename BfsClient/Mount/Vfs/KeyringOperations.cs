@@ -17,8 +17,7 @@ internal sealed record EncryptionStatus(EncryptionMark Mark, bool IsUnlocked, Ke
 /// gives ENODATA for a directory that is not a root, and ENOKEY if the mount lacks its keys.
 /// </summary>
 internal sealed class KeyringOperations(MountStackOptions options, EncryptionMarks marks, KeyTable keys,
-    Mutator mutator,
-    StoredNames names)
+    Mutator mutator, StoredNames names)
 {
     private sealed record OpenedRoot(EncryptionMark Mark, TreeRoot Root, Keyring Keyring);
 
@@ -30,8 +29,8 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
             return known.Error;
         }
         Keyring? keyring = known.Value.Mark.IsRoot ? (await keys.ReadKeyringAsync(cred, file, call)).Value : null;
-        return new EncryptionStatus(known.Value.Mark, known.Value.Keys is not null, keyring, options.Key?.PublicKey
-            ?? []);
+        return new EncryptionStatus(known.Value.Mark, known.Value.Keys is not null, keyring,
+            options.Key?.PublicKey ?? []);
     }
 
     /// <summary>The name under which a directory has an entry, or would have it.</summary>
@@ -149,8 +148,7 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
 
     /// <summary>The mount then reads the keyring like any other.</summary>
     private ValueTask<Errno> SetAsync(in Credentials cred, FileHandle directory, in EncryptionMark mark,
-        Keyring keyring,
-        CallToken? call)
+        Keyring keyring, CallToken? call)
     {
         byte[] arguments = [.. mark.ToArchive(), .. keyring.Bytes];
         return options.IsReadOnly ? new(Errno.EROFS) : mutator.MutateAsync(

@@ -107,7 +107,7 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
     }
 
     private async ValueTask<Errno> PatchAsync(WriteBundle bundle, BlockUpdate update, byte[] plain,
-    KnownBlock? conflict)
+        KnownBlock? conflict)
     {
         OpenFile file = bundle.File;
         List<ulong> indexes = IndexesOf(bundle);

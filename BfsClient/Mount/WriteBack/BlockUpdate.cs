@@ -108,8 +108,8 @@ internal sealed class BlockUpdate : IDisposable
     {
         (ulong size, long ctimeNanos, ulong index, bool isInPages) =
             (body.U64(), body.I64(), body.U64(), body.U8() != 0);
-        Conflict = new KnownBlock(size, ctimeNanos, index, isInPages ? StoredBlock.InPages(body.ToEnd().ToArray())
-            : null);
+        StoredBlock? block = isInPages ? StoredBlock.InPages(body.ToEnd().ToArray()) : null;
+        Conflict = new KnownBlock(size, ctimeNanos, index, block);
     }
 
     public void Dispose()

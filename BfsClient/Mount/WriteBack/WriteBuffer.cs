@@ -16,8 +16,7 @@ internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefor
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
 /// <param name="work">Counts the operations in flight.</param>
 internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, LargeWrites large, IPatchWriter patches,
-    BackgroundWork work,
-    Action<TimeSpan, Action> after)
+    BackgroundWork work, Action<TimeSpan, Action> after)
 {
     /// <summary>How long data is delayed so that more can coalesce with it.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(2);

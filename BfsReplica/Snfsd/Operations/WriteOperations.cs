@@ -155,8 +155,7 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
 
     /// <summary>Reads the ranges, and their data, whose length must be their sum.</summary>
     public static bool TryReadParts(scoped ref WireReader reader, scoped Span<(ulong Offset, int Bytes)> parts,
-        int count,
-        out ReadOnlySpan<byte> data)
+        int count, out ReadOnlySpan<byte> data)
     {
         data = default;
         if (count is 0 or > FileLimits.MaxParts)

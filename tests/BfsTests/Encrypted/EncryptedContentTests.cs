@@ -120,11 +120,19 @@ public sealed class EncryptedContentTests
             for (int step = random.Between(1, 12); step > 0; step--)
             {
                 int scale = random.Choose(Block, 5 * Block, MiB);
-                _ = random.PerMille(200) ? writer.Files.SetAttrAsync(KeyedMount.Root, handle,
-                        new AttributeChange(SetAttrMask.Size, 0, 0, 0, (ulong)random.Below(scale), 0, 0)).IsCompleted
-                    : writer.Files.WriteAsync(file, (ulong)random.Below(scale),
-                    ChunkedDrive.Data(random.Between(1, scale)),
-                        keepSetId: false).IsCompleted;
+                bool truncates = random.PerMille(200);
+                ulong offset = (ulong)random.Below(scale);
+                // Neither call is awaited, so that the power fails while some are in flight.
+                if (truncates)
+                {
+                    AttributeChange change = new(SetAttrMask.Size, 0, 0, 0, offset, 0, 0);
+                    _ = writer.Files.SetAttrAsync(KeyedMount.Root, handle, change).IsCompleted;
+                }
+                else
+                {
+                    byte[] data = ChunkedDrive.Data(random.Between(1, scale));
+                    _ = writer.Files.WriteAsync(file, offset, data, keepSetId: false).IsCompleted;
+                }
                 drive.Drive.Pass(TimeSpan.FromMilliseconds(random.Below(3)));
                 if (random.PerMille(150))
                 {

@@ -137,8 +137,8 @@ public sealed class EncryptedNameTests
             Ops.On(FileOp.Rename, FileHandle.Root,
                 [.. Ops.Name("plain"), .. BitConverter.GetBytes(drive.Top.Packed), .. Ops.Name(wellFormed),
                 .. new byte[6]]),
-            Ops.On(FileOp.Copy, file, [.. new byte[8], .. BitConverter.GetBytes(plain.Packed), .. new byte[8], 1, 0, 0,
-                0]),
+            Ops.On(FileOp.Copy, file,
+                [.. new byte[8], .. BitConverter.GetBytes(plain.Packed), .. new byte[8], 1, 0, 0, 0]),
         ], operation => Assert.Equal(Errno.EXDEV, drive.Status(operation)));
         Assert.Equal(Errno.EPERM, drive.Status(
             Ops.On(FileOp.SetExtended, drive.Top, [.. Ops.Name("system.bfs.keyring"), (byte)ExtendedChange.Remove])));
@@ -180,9 +180,8 @@ public sealed class EncryptedNameTests
         Assert.Equal([Errno.ENOTEMPTY, Errno.ENOTEMPTY, Errno.EEXIST, Errno.EEXIST],
             ((FileHandle[])[FileHandle.Root, labelled, drive.Top, mount.Mkdir(drive.Top, "below")])
                 .Select(directory => mount.Enable(directory, drive.Recovery)));
-        Assert.Equal(Errno.EPERM,
-            drive.Drive.Wait(mount.Files.Keyrings.EnableAsync(new Credentials(7, 7, []), empty, mount.PublicKey,
-            call: null)));
+        Assert.Equal(Errno.EPERM, drive.Drive.Wait(
+            mount.Files.Keyrings.EnableAsync(new Credentials(7, 7, []), empty, mount.PublicKey, call: null)));
         Assert.DoesNotContain([FileHandle.Root, labelled, empty], directory => drive.Stored(directory).IsEncrypted);
     }
 }

@@ -63,8 +63,8 @@ public sealed class EncryptedRescueTests : IDisposable
             new Rescued([replica], keys: [_drive.Recovery]).Archive);
         File.WriteAllBytes(Path.Combine(_stored.Root, "data"), _data);
 
-        Assert.Equal(string.Concat(Enumerable.Repeat("text secret 2 4096 5000000 secret 1\n", 2)),
-        Shell.Run(_stored.Root, $$"""
+        const string Expected = "text secret 2 4096 5000000 secret 1\n";
+        Assert.Equal(Expected + Expected, Shell.Run(_stored.Root, $$"""
             echo {{_drive.Recovery.ToText()}} | '{{Repository.Root}}/scripts/decrypt-archive.py' encrypted.tar later.tar
             for archive in rescued later; do
               mkdir $archive; tar -xf $archive.tar -C $archive; cd $archive/private/secret
