@@ -16,7 +16,7 @@ internal static class Leaf
 
     public const int MinEntryBytes = EntryHeaderBytes + 1;
 
-    
+
     /// <summary>
     /// Of a plain name. An encrypted one may be longer, but displaces fewer entries, because none beside it is short.
     /// </summary>
