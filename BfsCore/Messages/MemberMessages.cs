@@ -91,7 +91,7 @@ public readonly ref struct MemberMessage
 }
 
 /// <summary>What a MEMBER-QUERY asks for; by default the last change.</summary>
-/// <param name="Number">If it is not zero, the change with this number in the replica's chain.</param>
+/// <param name="Number">If it is not zero, that change of the replica's chain, or a <see cref="RegistryPage"/>.</param>
 /// <param name="IsExtended">The change of that digest may be longer than a basic one.</param>
 internal readonly record struct WantedChange(Digest Digest = default, long Number = 0, bool IsExtended = false)
 {

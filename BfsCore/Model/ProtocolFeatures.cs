@@ -48,8 +48,8 @@ internal static class ProtocolFeatures
     public const int Chunks = 9;
 
     /// <summary>
-    /// The places of revoked clients are reused. Clients may be confined or ephemeral, and take further places; an
-    /// invitation may have several uses; and a change may be movable.
+    /// The places of revoked clients are reused. Clients may be confined or ephemeral, the state has a registry of
+    /// those that take a place by themselves, and a change may be movable.
     /// </summary>
     public const int ReusedPlaces = 9;
 }

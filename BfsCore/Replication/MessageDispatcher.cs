@@ -103,7 +103,11 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
         {
             parts.Confirmation.OnAnswer(member);
         }
-        if (parts.MemberChanges.OnChange(member.Change, isAnswer))
+        if (!isAnswer && RegistrationRequest.TryRead(member.Change) is { } registration)
+        {
+            parts.Registrations.OnRequest(registration);
+        }
+        else if (parts.MemberChanges.OnChange(member.Change, isAnswer))
         {
             parts.CatchUp.ExecuteClaimed();
         }

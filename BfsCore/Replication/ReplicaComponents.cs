@@ -80,10 +80,11 @@ internal sealed class ReplicaComponents
         var statements = new ReservationStatements(core.N, id, core.Quorums, core.Outbox, Reservations, systemRequests);
         MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries, Reservations,
             statements);
+        Registrations = new(core, machine, Members, leases, pending, systemRequests, MemberChanges);
         var rollCall = new RollCall(id, core.N);
         Confirmation = new(core, machine, Members, pending, disk, Durable, Versions, rollCall);
-        var system = new SystemOperations(core.Inbox, machine,
-            [Recoveries, Space, MemberChanges, statements, Versions]);
+        var system = new SystemOperations(core, machine, pending,
+            [Recoveries, Space, MemberChanges, Registrations, statements, Versions]);
 
         // Clients
         var ordered = new OrderedRequests(core, machine, leases, pending, Authenticator, relay, replies, Durable);
@@ -200,6 +201,7 @@ internal sealed class ReplicaComponents
     public SpaceOperation Space { get; }
     public VersionOperation Versions { get; }
     public MemberOperation MemberChanges { get; }
+    public RegistrationOperation Registrations { get; }
     public MemberConfirmation Confirmation { get; }
     public RequestRouter Router { get; }
     public ClientLeases Leases { get; }

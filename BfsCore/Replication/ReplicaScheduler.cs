@@ -18,6 +18,7 @@ internal sealed class ReplicaScheduler
             new(parts.Recovery.Tick, () => parts.Recovery.DeadlineMicros),
             new(() => parts.Router.Submit(parts.Space.Tick()), () => parts.Space.DeadlineMicros),
             new(TickMembers, () => parts.MemberChanges.DeadlineMicros),
+            new(() => parts.Router.Submit(parts.Registrations.Tick()), () => parts.Registrations.DeadlineMicros),
             new(() => parts.Router.Submit(parts.Versions.Tick()), () => parts.Versions.DeadlineMicros),
             new(parts.CreditSender.Tick, () => parts.CreditSender.DeadlineMicros),
             new(parts.Proposer.Tick, () => parts.Proposer.DeadlineMicros, Polls: true),

@@ -26,7 +26,9 @@ public sealed partial class ClientPlaceTests : ClusterTest
 
         Bfs("join", Invite("--ephemeral", "5s"), "--cluster", Cluster.PathOf("silent"));
         ClusterFixture.WaitFor(() => Bfs("client", "list").Contains("revoked", StringComparison.Ordinal));
-        Assert.Equal(5, Assert.Single(Cluster.Config.Clients, client => client.IsRevoked).SilenceSeconds);
+        Assert.Contains("was revoked after its silence", Bfs("events"));
+        Assert.Contains("revoked", Cluster.Bfs("mount", Cluster.NewMountPoint("late"), "--cluster",
+            Cluster.PathOf("silent")).Error);
     }
 
     [Fact]
@@ -51,6 +53,7 @@ public sealed partial class ClientPlaceTests : ClusterTest
         }
 
         Assert.Single(used.Skip(1).Distinct());
+        Assert.DoesNotContain(Cluster.Config.Changes, change => change.AdmitsClient);
         Assert.Contains("used already", Cluster.Bfs("join", invitation, "--cluster", Cluster.PathOf("late")).Error);
         Assert.Contains("revoked", Cluster.Bfs("mount", drive, "--cluster", Cluster.PathOf("runner1")).Error);
     }

@@ -123,7 +123,7 @@ internal static class ClientCommands
             ClusterDirectory directory = Cli.Directory(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             ClientId id = ClientNames.Find(changes.Members, parsed.GetValue(client)!);
-            changes.Report(changes.Make(new MemberChange { Number = 0, Principal = id.Value }));
+            changes.Report(changes.Make(ChangeOf.Revocation(changes.Members, id)));
         });
         return command;
     }

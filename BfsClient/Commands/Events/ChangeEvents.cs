@@ -1,5 +1,6 @@
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -30,5 +31,25 @@ internal static class ChangeEvents
             }
         }
         return events;
+    }
+
+    /// <summary>The last registration of each place, at its agreed time.</summary>
+    public static IEnumerable<ClusterEvent> OfRegistry(ClusterConfig members)
+    {
+        foreach (Registration record in members.Registry.Records)
+        {
+            if (members.FindClient(new ClientId(record.Principal)) is not { } place)
+            {
+                continue;
+            }
+            string name = place.Generation == record.Generation ? $" \"{UserText.Of(place.Name)}\"" : "";
+            yield return new ClusterEvent(DateTimeOffset.FromUnixTimeSeconds(record.Seconds), EventKind.Change,
+                HealthLevel.Ok, null, record switch
+                {
+                    { HasLapsed: true } => $"client {record.Principal}{name} was revoked after its silence",
+                    { Owner: not 0 } => $"client {record.Owner} mounted once more, as client {record.Principal}",
+                    _ => $"client {record.Principal}{name} joined by the invitation of change {record.Invitation}",
+                });
+        }
     }
 }

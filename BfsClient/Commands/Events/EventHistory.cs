@@ -36,7 +36,8 @@ internal sealed class EventHistory(ClusterDirectory directory, int count)
         IEnumerable<ClusterEvent> all = ViewEvents.Of(views, status, now)
             .Concat(RecoveryEvents.Of(Recoveries(members), status))
             .Concat(Accusations(status.Misbehavior))
-            .Concat(_changes.Events);
+            .Concat(_changes.Events)
+            .Concat(ChangeEvents.OfRegistry(members));
         return [.. all.Where(one => only is null || one.Kind == only).OrderBy(one => one.Time).TakeLast(count)];
     }
 

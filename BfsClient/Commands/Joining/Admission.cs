@@ -23,21 +23,15 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
     public int? Run()
     {
         ClusterConfig? present = _installation.Present();
-        if (present is not null && invitation.FindIn(present) is { Uses: > 0 })
+        if (present is not null && FindInstalled(present) is var (place, installedKey))
         {
-            // An ephemeral client that returns does not know yet that it was revoked.
-            present = CurrentMembers.Fetch(directory, present);
-        }
-        if (present is not null && FindInstalled(present) is { } installed)
-        {
-            RequireNotLost(present, installed);
             Output.Say("this machine has joined already");
             // "bfs key" may have made a key for another purpose since.
-            if (!File.Exists(_pending.MemberKey) || PendingKeys.Holds(_pending.MemberKey, installed.PublicKey))
+            if (!File.Exists(_pending.MemberKey) || PendingKeys.Holds(_pending.MemberKey, installedKey))
             {
                 _pending.RemoveAll();
             }
-            return installed.Principal;
+            return place;
         }
         using KeySigner key = invitation.Secret.Length > 0 ? MemberInvitation.KeyOf(invitation.Secret) : OwnKey();
         ClusterConfig known = new[] { present, new Installation(_pending.Files).Present() }
@@ -53,7 +47,8 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         if (change.Kind == ChangeKind.Invitation)
         {
             new Installation(working).PutCluster(known);
-            if (Rivalry.Repeat(() => Accept(working, change, key)) is not { } after)
+            if ((change.Uses > 0 ? Register(working, change, key) : Rivalry.Repeat(() => Accept(working, change, key)))
+                is not { } after)
             {
                 return null;
             }
@@ -67,12 +62,6 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         if (Membership.PrincipalOf(known, KeyFiles.ReadPublic(_pending.MemberKey)) is not { } principal
             || (change.Uses == 0 && principal != change.Principal))
         {
-            if (change.Uses > 0)
-            {
-                // The invitation admits this machine again, with a new key.
-                _pending.RemoveKeys();
-                throw new CommandException("this machine has been revoked meanwhile: run the same command again");
-            }
             throw new CommandException("this machine has been revoked or replaced meanwhile: ask for a new invitation");
         }
         _installation.Admit(known, principal, _pending.MemberKey, placement);
@@ -80,22 +69,34 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         return principal;
     }
 
-    /// <summary>The change that has made this machine a member, if an earlier run has got that far.</summary>
-    private MemberChange? FindInstalled(ClusterConfig present)
+    /// <summary>The member that this machine is by the invitation, if an earlier run has got that far.</summary>
+    private (int Principal, ReadOnlyMemory<byte> Key)? FindInstalled(ClusterConfig present)
     {
-        IEnumerable<MemberChange> candidates = invitation.FindIn(present) switch
+        MemberChange? change = invitation.FindIn(present);
+        if (change is { Uses: > 0 } or { SilenceSeconds: > 0 })
         {
-            null => [],
-            { Kind: ChangeKind.Invitation } offer => AcceptancesOf(offer, present),
-            var change => [change],
-        };
-        return candidates.FirstOrDefault(change =>
-            Membership.IsCurrent(present, change) && _installation.HasKey(change.Principal, change.PublicKey));
+            // An ephemeral client that returns does not know yet that it has lapsed.
+            present = CurrentMembers.Fetch(directory, present);
+        }
+        if (change is { Uses: > 0 })
+        {
+            RegistryFiles.Install(directory, present);
+            return Array.Find(ClientKeyFiles.Usable(directory, present),
+                client => client.Owner is null && client.Invitation == change.Number) is { } guest
+                ? (guest.Id.Value, guest.PublicKey) : null;
+        }
+        if (change is { Kind: ChangeKind.Invitation })
+        {
+            change = present.FindAcceptance(change.InvitationKey.Span);
+        }
+        if (change is null || !Membership.IsCurrent(present, change)
+            || !_installation.HasKey(change.Principal, change.PublicKey))
+        {
+            return null;
+        }
+        RequireNotLost(present, change);
+        return (change.Principal, change.PublicKey);
     }
-
-    private static IEnumerable<MemberChange> AcceptancesOf(MemberChange offer, ClusterConfig members) =>
-        members.Changes.Where(change => change.Kind == ChangeKind.Acceptance
-            && change.InvitationKey.Span.SequenceEqual(offer.InvitationKey.Span));
 
     /// <summary>Submits this machine's change again if a power failure has undone it.</summary>
     private void RequireNotLost(ClusterConfig present, MemberChange installed)
@@ -126,6 +127,18 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         return results[^1].Members ?? throw new CommandException(WelcomeFailure.Explain(invitation, results));
     }
 
+    /// <returns>The members with this machine; null after a dry run.</returns>
+    private ClusterConfig? Register(ClusterDirectory working, MemberChange offer, KeySigner key)
+    {
+        var admission = new GuestAdmission(working, offer, key, _pending.MemberKey);
+        if (caution.DryRun)
+        {
+            admission.DryRun();
+            return null;
+        }
+        return admission.Run();
+    }
+
     /// <returns>The members with the acceptance; null after a dry run.</returns>
     private ClusterConfig? Accept(ClusterDirectory working, MemberChange offer, KeySigner key)
     {
@@ -136,12 +149,9 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         }
         RequireFit(changes.Members, offer);
         RequireClock(changes, offer);
-        ClientInfo? place = offer.Uses == 0 ? null : ClientPlaces.ForJoining(changes.Members)
-            ?? throw new CommandException("the cluster has no place for another client now. Run the command again "
-                + $"later, or ask an administrator to {FreePlaces.Advice}");
         try
         {
-            MemberChange acceptance = ChangeOf.Acceptance(offer, PendingJoin.KeyAt(_pending.MemberKey), place);
+            MemberChange acceptance = ChangeOf.Acceptance(offer, PendingJoin.KeyAt(_pending.MemberKey));
             using KeySigner own = KeyFiles.Open(_pending.MemberKey);
             return changes.Make(acceptance, key, own) is null ? null : changes.Members;
         }
@@ -155,9 +165,8 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
     /// <exception cref="CommandException">It never can be.</exception>
     private bool IsAccepted(ClusterConfig members, MemberChange offer)
     {
-        MemberChange[] acceptances = [.. AcceptancesOf(offer, members)];
-        if (PendingKeys.TryReadPublic(_pending.MemberKey) is { } own
-            && Array.Exists(acceptances, acceptance => acceptance.PublicKey.Span.SequenceEqual(own)))
+        if (members.FindAcceptance(offer.InvitationKey.Span) is { } acceptance
+            && PendingKeys.Holds(_pending.MemberKey, acceptance.PublicKey))
         {
             return true;
         }
@@ -165,8 +174,8 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         {
             return false;
         }
-        bool isUsedUp = acceptances.Length >= Math.Max(1, offer.Uses);
-        throw new CommandException(WelcomeFailure.Of(isUsedUp ? WelcomeState.Used : WelcomeState.Withdrawn));
+        throw new CommandException(
+            WelcomeFailure.Of(members.IsUsedUp(offer) ? WelcomeState.Used : WelcomeState.Withdrawn));
     }
 
     /// <summary>A client's clock does not matter, but a replica's decides which batches it accepts.</summary>

@@ -88,6 +88,7 @@ internal sealed class Installation(ClusterDirectory directory)
         {
             MemberFiles.Keep(directory, change, sync: true);
         }
+        RegistryFiles.Install(directory, members);
         if (!File.Exists(directory.ClusterFile))
         {
             ClusterFile.Write(directory.ClusterFile, members.Founding);

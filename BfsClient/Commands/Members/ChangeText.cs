@@ -41,10 +41,6 @@ internal static class ChangeText
             (ChangeKind.Administrators, _) => $"make the administrators {Describe(change.Administrators)}"
                 + (change.ByOperators ? ", by the operators' decision and without the present administrators" : ""),
             (ChangeKind.Address, _) => $"move {Replica(members, change)} to {Address(change)}, with its key and state",
-            (ChangeKind.Sibling, _) => $"let client {change.Owner}{NameOf(members, new ClientId(change.Owner))} mount "
-                + $"once more, as client {change.Principal}",
-            (ChangeKind.Lapse, _) => $"revoke the ephemeral client {change.Principal}"
-                + $"{NameOf(members, new ClientId(change.Principal))}, which has been silent",
             (ChangeKind.Withdrawal, _) when ClientPlaces.IsStandingId(change.Principal) =>
                 $"withdraw invitation {change.Principal}",
             (ChangeKind.Invitation, _) when change.Uses > 0 => $"invite {change.Uses} machines as clients "
@@ -55,8 +51,7 @@ internal static class ChangeText
                 $"invite a machine at {Address(change)} to replace {Replica(members, change)}",
             (ChangeKind.Invitation, false) => $"invite a machine as {NewClient(change)}",
             (_, true) => $"replace {Replica(members, change)} by a new one at {Address(change)}",
-            _ when change.Revokes => $"revoke client {change.Principal} "
-                + $"\"{UserText.Of(members.Clients[members.ClientIndex(new ClientId(change.Principal))].Name)}\"",
+            _ when change.Revokes => $"revoke client {change.Principal}{NameOfRevoked(members, change)}",
             _ => $"add {NewClient(change)}",
         };
 
@@ -89,6 +84,11 @@ internal static class ChangeText
 
     private static string NameOf(ClusterConfig members, ClientId client) =>
         members.ClientIndex(client) is >= 0 and var index ? $" \"{UserText.Of(members.Clients[index].Name)}\"" : "";
+
+    /// <summary>The registry forgets a client when its place is another's.</summary>
+    private static string NameOfRevoked(ClusterConfig members, MemberChange revocation) =>
+        ClientPlaces.Find(members.Clients, revocation.Principal) is { } client
+        && revocation.Generation == (client.IsRegistered ? client.Generation : 0) ? NameOf(members, client.Id) : "";
 
     private static IEnumerable<string> Details(ClusterConfig members, MemberChange change, bool showsKey)
     {

@@ -9,22 +9,25 @@ internal sealed class FurtherPlace(ClusterDirectory directory)
 {
     /// <param name="inUse">How many places this machine was known to have. If it has others, none is added.</param>
     /// <returns>The members afterwards.</returns>
-    public ClusterConfig Add(int inUse) => Rivalry.Repeat(() =>
+    public ClusterConfig Add(int inUse)
     {
-        var changes = new MemberChanges(directory);
-        ClusterConfig members = changes.Members;
-        ClientInfo[] usable = ClientKeyFiles.Usable(directory, members);
-        if (usable.Length != inUse)
-        {
-            return members;
-        }
-        ClientInfo owner = Array.Find(usable, client => client.Owner is null
+        ClusterConfig members = new Registrar(directory).Register(
+            known => ClientKeyFiles.Usable(directory, known).Length != inUse,
+            (changes, place) => RequestFor(changes.Members, place));
+        RegistryFiles.Install(directory, members);
+        return members;
+    }
+
+    private RegistrationRequest RequestFor(ClusterConfig members, ClientInfo? place)
+    {
+        ClientInfo owner = Array.Find(ClientKeyFiles.Usable(directory, members), client => client.Owner is null
                 && ClientPlaces.WithKeyOf(members.Clients, client).Count() <= ClientPlaces.MaxSiblings)
             ?? throw new CommandException($"a key serves {ClientPlaces.MaxSiblings + 1} mounts");
-        ClientInfo place = ClientPlaces.ForJoining(members)
-            ?? throw new CommandException("the cluster has no free place for a client");
+        if (place is null)
+        {
+            throw new CommandException("the cluster has no free place for a client");
+        }
         using KeySigner key = KeyFiles.Open(ClientKeyFiles.PathOf(directory, owner));
-        changes.Make(ChangeOf.Sibling(place.Id.Value, place.NextGeneration, owner.Id.Value), key);
-        return changes.Members;
-    });
+        return RegistrationRequest.Sign(Registration.Sibling(place, owner), members, key);
+    }
 }

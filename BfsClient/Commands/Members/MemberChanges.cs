@@ -225,8 +225,8 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
                 () => UndoneChanges.RestoreAsync(directory, known).GetAwaiter().GetResult());
             if (lost.Length > 0)
             {
-                Output.Warn("warning: a power failure has undone these changes, and the invitation has expired since. "
-                    + "Invite that machine again, and repeat the others:"
+                Output.Warn("warning: a power failure has undone these changes, and the first has expired since, or "
+                    + "its client is another. Invite that machine again, and repeat the others:"
                     + string.Concat(lost.Select((change, i) =>
                         $"\n  {ChangeText.Summary(members.Then(lost[..i]), change)}")));
             }
@@ -290,7 +290,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
             Output.Say($"  {risk.Remainder}");
         }
         caution.Accept(risks.SelectMany(risk => risk.All));
-        if (steps[0].Change is { IsOfAdministrators: true, HasLaterTerms: true } or { Kind: ChangeKind.Sibling })
+        if (steps[0].Change is { IsOfAdministrators: true, HasLaterTerms: true })
         {
             // No refusal: a mount of this release is unknown too, for some seconds after the replicas have restarted.
             EarlierMounts.Risks(directory, Members, EarlierMounts.LoseMembers).ToList()
@@ -350,7 +350,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         }
         catch (MembershipException e)
         {
-            Members = ClusterFile.Read(directory.ClusterFile);
+            Members = ClusterFile.Read(directory.ClusterFile).With(Members.Registry);
             PendingKeys.Settle(directory, Members);
             if (change.IsMovable && Proposal.Made(change, Members) is not null)
             {

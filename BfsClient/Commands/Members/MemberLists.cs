@@ -14,6 +14,10 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
 
     public void PrintClients(bool asJson, long nowNanos)
     {
+        if (members.Registry.IsIncomplete)
+        {
+            Output.Warn("warning: too few replicas have listed the clients that joined by themselves: see bfs status");
+        }
         Row[] rows = [.. members.Clients.Select(client => RowOf(client, nowNanos)).OfType<Row>()];
         if (asJson)
         {

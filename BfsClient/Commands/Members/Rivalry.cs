@@ -4,7 +4,7 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Members;
 
-/// <summary>Machines that join at the same time compete for the chain's next number, and one wins each round.</summary>
+/// <summary>Simultaneous acceptances compete for the chain's next number, and one wins each round.</summary>
 internal static class Rivalry
 {
     private const int MaxAttempts = 100;

@@ -31,7 +31,7 @@ internal sealed record RunningRelay(ClusterDirectory Directory, ClientId Client,
     public static IReadOnlyList<RunningRelay> All(ClusterDirectory directory, ClusterConfig config)
     {
         var found = new List<RunningRelay>();
-        foreach (ClientInfo client in config.Clients.Where(place => !place.PublicKey.IsEmpty))
+        foreach (ClientInfo client in config.Clients.Where(place => place.Exists || place.IsRevoked))
         {
             if (ProcessLock.HolderOf(directory.ClientLock(client.Id)) is { } pid)
             {

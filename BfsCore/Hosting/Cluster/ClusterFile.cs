@@ -20,7 +20,7 @@ public static class ClusterFile
     public const int Format = 2;
 
     /// <summary>The drive has space for the open files of this many clients.</summary>
-    internal const int MaxClients = 1024;
+    internal const int MaxClients = ClientPlaces.MaxPlaces;
 
     /// <summary>
     /// A STATUS message has two bits for each batch of the log, and could not be sent for a larger one.
@@ -52,7 +52,11 @@ public static class ClusterFile
             {
                 config = config.ListeningAt(addresses);
             }
-            return MemberFiles.Read(directory.Path, config) is { Count: > 0 } changes ? config.After(changes) : config;
+            if (MemberFiles.Read(directory.Path, config) is { Count: > 0 } changes)
+            {
+                config = config.After(changes);
+            }
+            return config.With(RegistryFiles.Read(directory, config));
         }
         catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
         {

@@ -44,13 +44,13 @@ internal sealed class MemberExchange(ClusterConfig config)
             (message, _) => MemberQuery.WriteFor(message, wanted),
             (message, _) => MemberMessage.TryParse(message, out MemberMessage member) ? member.Change.ToArray() : null);
 
-    /// <summary>Sends a change to all replicas. One correct replica that can read it is enough.</summary>
-    public Task SendAsync(MemberChange change)
+    /// <summary>Sends a change or a registration to all. One correct replica that can read it is enough.</summary>
+    public Task SendAsync(ReadOnlyMemory<byte> change)
     {
         bool enoughOpen = _opensEnvelopes.Count(replica => replica.Value) >= config.WeakQuorum;
         return Task.WhenAll(config.Replicas.Select(replica => ExchangeAsync<object>(replica,
-            enoughOpen || !IsPlain(replica), MemberMessage.HeaderBytes + change.Bytes.Length + MessageHeader.TagBytes,
-            NoWait, (message, _) => MemberMessage.Write(message, null, 0, default, change.Bytes.Span),
+            enoughOpen || !IsPlain(replica), MemberMessage.HeaderBytes + change.Length + MessageHeader.TagBytes,
+            NoWait, (message, _) => MemberMessage.Write(message, null, 0, default, change.Span),
             (_, _) => null)));
     }
 

@@ -23,7 +23,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     /// <summary>The last change that is in force at a replica.</summary>
     private sealed record Statement(ReplicaInfo Replica, long Number, Digest Last, byte[] Change, bool IsSigned);
 
-    public ClusterConfig Members => _chain.Members;
+    public ClusterConfig Members { get; private set; } = config;
 
     /// <summary>The replicas that answered in the last round.</summary>
     public IReadOnlyList<ReplicaId> Answered { get; private set; } = [];
@@ -39,7 +39,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     public int CountVouchers(MemberChange change) =>
         _vouched.Count(s => s.Number > change.Number || s.Last == change.Digest);
 
-    /// <summary>Asks the replicas, then their successors, until no replica is replaced or moves.</summary>
+    /// <summary>Asks the replicas and their successors until none is replaced or moves; then the registry.</summary>
     public async Task FollowAsync()
     {
         for (int round = 0; round < MaxRounds; round++)
@@ -48,9 +48,13 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             await AskAsync().ConfigureAwait(false);
             if (!MemberChain.Changed(before, Members).Any())
             {
-                return;
+                break;
             }
         }
+        // Builds that do not sign would not answer.
+        Members = Members.With(await new RegistrySurvey(_exchange, Members, timeout)
+            .AskAllAsync(_vouched.Where(s => s.IsSigned).Select(s => s.Replica)).ConfigureAwait(false));
+        RegistryFiles.Update(directory, Members);
     }
 
     /// <summary>One round of queries to the members known so far.</summary>
@@ -71,10 +75,11 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             // It may be this machine's own acceptance, without which its client does not start.
             MemberFiles.Keep(directory, change, sync: true);
         }
+        Members = _chain.Members.With(Members.Registry);
     }
 
     /// <summary>Sends a change to the members before it, in the form in which they have answered.</summary>
-    public Task SendAsync(MemberChange change) => _exchange.SendAsync(change);
+    public Task SendAsync(MemberChange change) => _exchange.SendAsync(change.Bytes);
 
     /// <summary>
     /// Fetches from one replica after the other, each time what is still missing of its chain. So a liar can withhold

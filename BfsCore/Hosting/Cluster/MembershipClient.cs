@@ -82,7 +82,7 @@ public static class MembershipClient
         await RequireSupportAsync(first).ConfigureAwait(false);
         if (change.NeededVersion > 0)
         {
-            await RequireVersionAsync(first, change.NeededVersion).ConfigureAwait(false);
+            await RequireVersionAsync(first.Members, first.Answered, change.NeededVersion).ConfigureAwait(false);
         }
         ReplicaInfo? moving = MemberChain.Moved(config, config.Then([change])).FirstOrDefault();
         long start = Stopwatch.GetTimestamp();
@@ -111,6 +111,11 @@ public static class MembershipClient
                     MayStillHappen = true,
                 };
             }
+            if (made is null && change.Principal >= Limits.FirstClientId
+                && Stopwatch.GetElapsedTime(start) > AnswerTimeout)
+            {
+                await RequireSameHolderAsync(directory, config, change).ConfigureAwait(false);
+            }
             if (made is null && change.Kind == ChangeKind.Size && Stopwatch.GetElapsedTime(start) > ReserveTimeout)
             {
                 await RequireRoomAsync(config).ConfigureAwait(false);
@@ -124,6 +129,22 @@ public static class MembershipClient
                 };
             }
             await Task.Delay(PollInterval).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends the wait for a change of a place that a client has taken or lost by itself meanwhile.</summary>
+    private static async Task RequireSameHolderAsync(ClusterDirectory directory, ClusterConfig config,
+        MemberChange change)
+    {
+        var survey = new MemberSurvey(directory, config, AnswerTimeout);
+        await survey.FollowAsync().ConfigureAwait(false);
+        // The chain is asked last: the registry may already show what followed this change.
+        await survey.AskAsync().ConfigureAwait(false);
+        if (survey.IsNext(change) && survey.Members.LastNumber < change.Number
+            && change.FirstProblem(survey.Members) is { } problem)
+        {
+            throw MembershipException.For(new Refusal(RefusalReason.Invalid,
+                $"nothing was changed: by now, {problem}. Run the command again if it is still needed"));
         }
     }
 
@@ -147,19 +168,19 @@ public static class MembershipClient
     /// Replicas ignore a change that their version lacks. They switch within seconds when all of them run a build that
     /// has it, as in a new cluster; that is waited for, and so is a replica that does not answer in time.
     /// </summary>
-    private static async Task RequireVersionAsync(MemberSurvey survey, int needed)
+    internal static async Task RequireVersionAsync(ClusterConfig members, IReadOnlyList<ReplicaId> running, int needed)
     {
-        var builds = new BuildReport?[survey.Members.N];
+        var builds = new BuildReport?[members.N];
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(PollInterval).ConfigureAwait(false))
         {
-            builds = [.. (await MonitorClient.AskBuildsAsync(survey.Members, AnswerTimeout).ConfigureAwait(false))
+            builds = [.. (await MonitorClient.AskBuildsAsync(members, AnswerTimeout).ConfigureAwait(false))
                 .Zip(builds, (now, before) => now ?? before)];
-            if (survey.Answered.Count(id => (builds[id.Value]?.InForce ?? 0) < needed) <= survey.Members.F)
+            if (running.Count(id => (builds[id.Value]?.InForce ?? 0) < needed) <= members.F)
             {
                 return;
             }
             // A replica that has not answered may only be slow.
-            bool isEarlier = builds.Count(build => build?.InForce < needed) > survey.Members.F;
+            bool isEarlier = builds.Count(build => build?.InForce < needed) > members.F;
             if ((isEarlier && builds.Any(build => build?.Speaks < needed))
                 || Stopwatch.GetElapsedTime(start) > SwitchTimeout)
             {

@@ -14,8 +14,9 @@ internal static class UndoneChanges
 
     /// <summary>Follows the chain as <see cref="MembershipClient.RefreshAsync"/> does, and restores it.</summary>
     /// <returns>
-    /// The members that the next change must follow, and what cannot be restored: an expired acceptance and the changes
-    /// after it. Their files stay until another change takes their place.
+    /// The members that the next change must follow, and what cannot be restored: an expired acceptance, or a change
+    /// of a place whose holder is another by now, and the changes after it. Their files stay until another change takes
+    /// their place.
     /// </returns>
     /// <exception cref="MembershipException">Too few replicas answer.</exception>
     public static async Task<(ClusterConfig Members, MemberChange[] Lost)> RestoreAsync(ClusterDirectory directory,
@@ -38,10 +39,13 @@ internal static class UndoneChanges
             await survey.AskAsync().ConfigureAwait(false);
         }
         ClusterConfig members = survey.Members;
-        return survey.FirstUndone is { } lost && survey.IsNext(lost)
-            && lost.IsTooLateAt((await ClusterClock.AskAsync(members).ConfigureAwait(false)).NowNanos)
-            ? (members.After(members.Changes.Where(c => c.Number < lost.Number)),
-                [.. members.Changes.Where(c => c.Number >= lost.Number)])
-            : (members, []);
+        if (survey.FirstUndone is not { } lost || !survey.IsNext(lost))
+        {
+            return (members, []);
+        }
+        ClusterConfig before = members.After(members.Changes.Where(c => c.Number < lost.Number));
+        return lost.FirstProblem(before) is not null
+            || lost.IsTooLateAt((await ClusterClock.AskAsync(members).ConfigureAwait(false)).NowNanos)
+            ? (before, [.. members.Changes.Where(c => c.Number >= lost.Number)]) : (members, []);
     }
 }

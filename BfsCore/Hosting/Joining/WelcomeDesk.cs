@@ -53,16 +53,16 @@ internal sealed class WelcomeDesk
     private void Index(ClusterConfig members)
     {
         (_members, _guests, _chain) = (members, [], Welcome.Write(members, out int[] ends));
-        Dictionary<UInt128, int> uses = members.Changes.Where(change => change.Kind == ChangeKind.Acceptance)
-            .CountBy(change => WelcomeProtocol.TagOf(change.InvitationKey.Span)).ToDictionary();
+        HashSet<UInt128> accepted = [.. members.Changes.Where(change => change.Kind == ChangeKind.Acceptance)
+            .Select(change => WelcomeProtocol.TagOf(change.InvitationKey.Span))];
         foreach ((int i, MemberChange change) in members.Changes.Index().Where(c => !KeyOf(c.Item).IsEmpty))
         {
             UInt128 tag = WelcomeProtocol.TagOf(KeyOf(change).Span);
             bool isOpen = change.Kind == ChangeKind.Invitation
                 ? members.FindInvitation(change.InvitationKey.Span) is not null
                 : Membership.IsCurrent(members, change);
-            WelcomeState closed =
-                uses.GetValueOrDefault(tag) >= Math.Max(1, change.Uses) ? WelcomeState.Used : WelcomeState.Withdrawn;
+            WelcomeState closed = accepted.Contains(tag) || (change.Uses > 0 && members.IsUsedUp(change))
+                ? WelcomeState.Used : WelcomeState.Withdrawn;
             _guests[tag] = new Guest(change, ends[i], isOpen ? WelcomeState.Open : closed);
         }
     }

@@ -6,8 +6,8 @@ namespace BfsCore.Hosting.KeyHolding;
 /// <summary>
 /// What a key holder signs: NEW-KEY messages and requests of its own replica, with a counter value that it has issued
 /// (§4.2). So an intruder cannot obtain signatures now that would count as fresh after the replica's recovery. It also
-/// signs the replica's statements of the last membership change and of a client's counter, which do not claim
-/// freshness, and the lapse of a client, which the other replicas check.
+/// signs the replica's statements of the last membership change, of the registry and of a client's counter, which do
+/// not claim freshness.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class SigningRule
@@ -24,7 +24,7 @@ public static class SigningRule
             return U32(message, 8) == (uint)self.Value && IsGiven(U64(message, 16), lastCounter)
                 && IsGiven(U64(message, 24), lastCounter);
         }
-        if (KeyCounterProtocol.IsStatementOf(message, self) || ChangeEncoding.IsStatementOfLapse(message))
+        if (KeyCounterProtocol.IsStatementOf(message, self) || RegistryPage.IsStatement(message))
         {
             return true;
         }

@@ -269,10 +269,30 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
     /// </summary>
     public void Replace(int principal, ReadOnlyMemory<byte> publicKey)
     {
+        store.SaveCounter(principal, 0);
+        Install(principal, publicKey, lastCounter: 0);
+    }
+
+    /// <summary>
+    /// Gives a client's place to another holder. A restarted replica learns a registered holder anew, and perhaps its
+    /// predecessors first, so that one's counter must stay.
+    /// </summary>
+    internal void Replace(ClientInfo was, ClientInfo now)
+    {
+        ulong stored = store.LoadCounter(now.Id.Value);
+        if (was.Generation == now.Generation || (stored != 0 && !ClientCounters.IsFrom(stored, now.Generation)))
+        {
+            store.SaveCounter(now.Id.Value, 0);
+        }
+        _generations[config.ClientIndex(now.Id)] = now.Generation;
+        Install(now.Id.Value, now.PublicKey, StoredCounterOf(store, now));
+    }
+
+    private void Install(int principal, ReadOnlyMemory<byte> publicKey, ulong lastCounter)
+    {
         exchange.Replace(principal, publicKey);
         int index = config.PlaceOf(principal);
-        (_lastCounter[index], _formerFrom[index]) = (0, null);
-        store.SaveCounter(principal, 0);
+        (_lastCounter[index], _formerFrom[index]) = (lastCounter, null);
         network.ForgetSecrets(principal);
         if (index < config.N)
         {
@@ -282,12 +302,6 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
         {
             _toClient[index - config.N] = _fromClient[index - config.N] = null;
         }
-    }
-
-    internal void Replace(ClientInfo client)
-    {
-        _generations[config.ClientIndex(client.Id)] = client.Generation;
-        Replace(client.Id.Value, client.PublicKey);
     }
 
     /// <summary>The place may have been reused while this replica was down.</summary>
@@ -358,7 +372,10 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
         }
         _keysMicros[index] = Math.Max(_keysMicros[index], nowMicros) + KeyIntervalMicros;
         _lastCounter[index] = message.Counter;
-        store.SaveCounter(message.Principal, message.Counter);
+        if (index < config.N || !KnowsSuccessor(index - config.N))
+        {
+            store.SaveCounter(message.Principal, message.Counter);
+        }
         if (index < config.N)
         {
             _toReplica[index] = new MacKey(secret);
@@ -377,6 +394,10 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
         network.UseSecret(self.Value, message.Principal, chosenHere: false, message.Counter, secret);
         return true;
     }
+
+    /// <summary>Whether this replica had a later holder's key before its restart.</summary>
+    private bool KnowsSuccessor(int client) => store.LoadCounter(config.Clients[client].Id.Value) is var stored
+        && stored != 0 && !IsOfHolder(client, stored) && ClientCounters.IsFrom(stored, _generations[client]);
 
     private bool MayChangeKey(int principal, long nowMicros) =>
         _keysMicros[principal] <= nowMicros + ((KeyBurst - 1) * KeyIntervalMicros);

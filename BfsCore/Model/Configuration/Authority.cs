@@ -1,5 +1,3 @@
-using System.Collections.Immutable;
-
 namespace BfsCore;
 
 /// <summary>
@@ -13,8 +11,6 @@ namespace BfsCore;
 internal sealed record Authority(Digest Cluster, Administrators Administrators, Digest Term, Signers Operators,
     IReadOnlyList<MemberChange> Invitations)
 {
-    public IReadOnlyList<ClientInfo> Clients { get; init; } = [];
-
     public ProposalBases Bases { get; init; } = ProposalBases.Founding;
 
     /// <summary>The basic encoding names no cluster and no signer, so it ends with the first hand-over.</summary>
@@ -35,10 +31,7 @@ internal sealed record Authority(Digest Cluster, Administrators Administrators, 
             // The new key signs too, so that nobody joins with another's key.
             ChangeKind.Acceptance when Invitations.Any(invitation => Accepts(change, invitation)) =>
                 new Signers([new("invitation", change.InvitationKey), new("new member", change.PublicKey)], 2),
-            ChangeKind.Sibling when OwnerOf(change) is { } owner => new Signers([new(owner.Name, owner.PublicKey)], 1),
-            ChangeKind.Lapse when ClientPlaces.Find(Clients, change.Principal) is
-            { Exists: true, SilenceSeconds: > 0 } => Operators with { Needed = 1 },
-            ChangeKind.Acceptance or ChangeKind.Sibling or ChangeKind.Lapse => Signers.Nobody,
+            ChangeKind.Acceptance => Signers.Nobody,
             ChangeKind.Administrators when change.ByOperators => Operators,
             _ => new Signers(Administrators.Keys, Administrators.Threshold),
         };
@@ -50,7 +43,6 @@ internal sealed record Authority(Digest Cluster, Administrators Administrators, 
         Term = change.Kind == ChangeKind.Administrators ? change.Digest : Term,
         Operators = change.IsOfReplica ? OperatorsAfter(change) : Operators,
         Invitations = InvitationsAfter(change),
-        Clients = ClientsAfter(change),
         Bases = Bases.After(change),
     };
 
@@ -63,53 +55,18 @@ internal sealed record Authority(Digest Cluster, Administrators Administrators, 
         // first to a party that was away.
         ChangeKind.Invitation => [.. Invitations.Where(other => other.Principal != change.Principal
             && Math.Max(other.Principal, change.Principal) >= Limits.FirstClientId), change],
-        _ => [.. Invitations.Where(other => other.Principal != change.Principal)
-            .Select(other => Remainder(other, change)).OfType<MemberChange>()],
+        _ => [.. Invitations.Where(other => other.Principal != change.Principal)],
     };
 
-    /// <returns>Null if the change has used it up.</returns>
-    private static MemberChange? Remainder(MemberChange invitation, MemberChange change)
-    {
-        if (invitation.Uses == 0 || change.Kind != ChangeKind.Acceptance
-            || !invitation.InvitationKey.Span.SequenceEqual(change.InvitationKey.Span))
+    /// <summary>Whether an acceptance differs from the invitation only in the new member's key.</summary>
+    private static bool Accepts(MemberChange acceptance, MemberChange invitation) =>
+        invitation.Uses == 0 && acceptance.Principal == invitation.Principal
+        && acceptance.Digest == (ChangeOf.Acceptance(invitation, acceptance.PublicKey) with
         {
-            return invitation;
-        }
-        return invitation.Uses == 1 ? null : invitation with { Uses = invitation.Uses - 1 };
-    }
-
-    private IReadOnlyList<ClientInfo> ClientsAfter(MemberChange change)
-    {
-        IReadOnlyList<ClientInfo> clients = Clients;
-        foreach (ClientInfo client in ClientPlaces.After(Clients, change))
-        {
-            clients = clients.ToImmutableList().SetItem(client.Id.Value - Limits.FirstClientId, client);
-        }
-        return clients;
-    }
-
-    /// <summary>Whether an acceptance differs from the invitation only in the new member's key and place.</summary>
-    private bool Accepts(MemberChange acceptance, MemberChange invitation)
-    {
-        ClientInfo? place = invitation.Uses > 0 ? UnclaimedPlace(acceptance) : null;
-        return (place is not null || acceptance.Principal == invitation.Principal && invitation.Uses == 0)
-            && acceptance.Digest == (ChangeOf.Acceptance(invitation, acceptance.PublicKey, place) with
-            {
-                Number = acceptance.Number,
-                Previous = acceptance.Previous,
-                Cluster = acceptance.Cluster,
-            }).Digest;
-    }
-
-    /// <returns>The client that may take this further place; null if there is none.</returns>
-    private ClientInfo? OwnerOf(MemberChange sibling) => UnclaimedPlace(sibling) is not null
-        && ClientPlaces.Find(Clients, sibling.Owner) is { Exists: true, Owner: null } owner
-        && ClientPlaces.WithKeyOf(Clients, owner).Count() <= ClientPlaces.MaxSiblings ? owner : null;
-
-    /// <summary>Only the administrators may give away a place for which they have invited somebody.</summary>
-    private ClientInfo? UnclaimedPlace(MemberChange change) =>
-        ClientPlaces.Find(Clients, change.Principal) is { Exists: false } place
-        && Invitations.All(invitation => invitation.Principal != change.Principal) ? place : null;
+            Number = acceptance.Number,
+            Previous = acceptance.Previous,
+            Cluster = acceptance.Cluster,
+        }).Digest;
 
     private Signers OperatorsAfter(MemberChange replacement) => Operators with
     {

@@ -33,8 +33,6 @@ internal static class ChangeEncoding
     private const int ExtendedMark = -1;
     private const byte Revoked = 1, RootSquash = 2, ByOperators = 4, LaterTerms = 8, Movable = 16;
 
-    private static ReadOnlySpan<byte> LapseLabel => "BFS signed lapse"u8;
-
     /// <summary>These read an encoded change or its stub, unchecked. Any bytes are allowed.</summary>
     public static bool IsExtended(ReadOnlySpan<byte> bytes) =>
         bytes.Length >= StubBytes && BinaryPrimitives.ReadInt32LittleEndian(bytes[40..]) == ExtendedMark;
@@ -53,7 +51,7 @@ internal static class ChangeEncoding
         change.IsExtended ? ExtendedContent(change) : BasicContent(change);
 
     /// <summary>
-    /// What is signed. The label keeps it apart from every message, so a key holder signs only a lapse; and it is
+    /// What is signed. The label keeps it apart from every message, so a key holder never signs it; and it is
     /// shorter than any basic content.
     /// </summary>
     public static byte[] Statement(MemberChange change) => change switch
@@ -61,12 +59,8 @@ internal static class ChangeEncoding
         { IsExtended: false } => BasicContent(change),
         { IsMovable: true } => [.. "BFS signed proposal"u8,
             .. SHA256.HashData(ExtendedContent(change with { Number = 0, Previous = default }))],
-        { Kind: ChangeKind.Lapse } => [.. LapseLabel, .. SHA256.HashData(ExtendedContent(change))],
         _ => [.. "BFS signed change"u8, .. SHA256.HashData(ExtendedContent(change))],
     };
-
-    public static bool IsStatementOfLapse(ReadOnlySpan<byte> message) =>
-        message.Length == LapseLabel.Length + Digest.SizeBytes && message.StartsWith(LapseLabel);
 
     public static int SizeOf(MemberChange change, int signatures) =>
         Content(change).Length + (change.IsExtended ? signatures * (1 + SignatureBytes) : SignatureBytes);
@@ -140,7 +134,7 @@ internal static class ChangeEncoding
     {
         ReadOnlySpan<byte> content = ContentOf(bytes);
         if (bytes.Length > MemberChange.MaxExtendedBytes || content.Length < StubBytes + Digest.SizeBytes
-            || bytes[44] > (byte)ChangeKind.Lapse || Digest.Read(bytes[StubBytes..]).IsZero)
+            || bytes[44] > (byte)ChangeKind.Size || Digest.Read(bytes[StubBytes..]).IsZero)
         {
             return null;
         }
@@ -175,10 +169,6 @@ internal static class ChangeEncoding
                 return ChangeOf.Address(new ReplicaId(fields.Int32()), fields.Text(), fields.Int32());
             case ChangeKind.Withdrawal:
                 return ChangeOf.Withdrawal(fields.Int32());
-            case ChangeKind.Sibling:
-                return ChangeOf.Sibling(fields.Int32(), fields.Int32(), fields.Int32());
-            case ChangeKind.Lapse:
-                return ChangeOf.Lapse(new ClientId(fields.Int32()));
             case ChangeKind.Command:
                 return ChangeOf.Command(bytes.ToArray());
             case ChangeKind.Size:
@@ -259,13 +249,8 @@ internal static class ChangeEncoding
                 WriteText(writer, change.Host);
                 writer.Write(change.Port);
                 break;
-            case ChangeKind.Withdrawal or ChangeKind.Lapse:
+            case ChangeKind.Withdrawal:
                 writer.Write(change.Principal);
-                break;
-            case ChangeKind.Sibling:
-                writer.Write(change.Principal);
-                writer.Write(change.Generation);
-                writer.Write(change.Owner);
                 break;
             case ChangeKind.Command:
                 writer.Write(change.Command.Span);

@@ -27,12 +27,6 @@ internal enum ChangeKind : byte
 
     /// <summary>The service's region grows.</summary>
     Size = 8,
-
-    /// <summary>A client takes a further place with its key and terms, for another mount. It signs that.</summary>
-    Sibling = 9,
-
-    /// <summary>An ephemeral client has been silent for its time, and is revoked. One replica signs that.</summary>
-    Lapse = 10,
 }
 
 /// <summary>A tunable setting, named and written as in the cluster file.</summary>
@@ -63,10 +57,16 @@ internal static class ChangeOf
             Uses = terms.Uses,
         };
 
-    public static MemberChange Sibling(int place, int generation, int owner) =>
-        Draft(ChangeKind.Sibling, place) with { Generation = generation, Owner = owner };
-
-    public static MemberChange Lapse(ClientId client) => Draft(ChangeKind.Lapse, client.Value);
+    /// <summary>Of all places with this client's key. It names a registered client's generation.</summary>
+    public static MemberChange Revocation(ClusterConfig members, ClientId client)
+    {
+        ClientInfo? named = members.FindClient(client);
+        ClientInfo? owner = named is { Exists: true } ? members.FindClient(named.KeyOwner) : named;
+        return Draft(ChangeKind.Member, (owner?.Id ?? client).Value) with
+        {
+            Generation = owner is { IsRegistered: true } ? owner.Generation : 0,
+        };
+    }
 
     public static MemberChange Command(ReadOnlyMemory<byte> operation) =>
         Draft(ChangeKind.Command, NoPrincipal) with { Command = operation };
@@ -75,13 +75,9 @@ internal static class ChangeOf
 
     public static MemberChange Withdrawal(int principal) => Draft(ChangeKind.Withdrawal, principal);
 
-    /// <param name="place">For an invitation that has several uses.</param>
-    public static MemberChange Acceptance(MemberChange invitation, ReadOnlyMemory<byte> publicKey,
-        ClientInfo? place = null) => Terms(ChangeKind.Acceptance, invitation) with
+    public static MemberChange Acceptance(MemberChange invitation, ReadOnlyMemory<byte> publicKey) =>
+        Terms(ChangeKind.Acceptance, invitation) with
         {
-            Principal = place?.Id.Value ?? invitation.Principal,
-            Generation = place?.NextGeneration ?? invitation.Generation,
-            Name = place is null ? invitation.Name : FormattableString.Invariant($"{invitation.Name}-{place.Id.Value}"),
             InvitationKey = invitation.InvitationKey,
             ExpiresNanos = invitation.ExpiresNanos,
             PublicKey = publicKey,

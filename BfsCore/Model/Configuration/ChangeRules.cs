@@ -21,7 +21,27 @@ internal static class ChangeRules
     /// <summary>A hyphen and a client's number.</summary>
     private const int NameSuffixBytes = 5;
 
-    public static string? FirstProblem(MemberChange change, ClusterConfig members) => change.Kind switch
+    /// <param name="members">With their registry.</param>
+    public static string? FirstProblem(MemberChange change, ClusterConfig members) =>
+        ProblemInChain(change, members) ?? (IsOfOneClient(change) ? OfHolder(change, members) : null);
+
+    /// <summary>
+    /// Whether a change that was executed counts for a party without the registry. It takes a later generation on
+    /// trust, since clients may have come and gone.
+    /// </summary>
+    public static bool Follows(MemberChange change, ClusterConfig chain) => ProblemInChain(change, chain) is null
+        && (!IsOfOneClient(change) || OfHolder(change, chain) is null
+            || change.Generation > chain.FindClient(new ClientId(change.Principal))!.Generation);
+
+    /// <summary>Whether all keys that it brings are on the curve. Slow, so only checked before execution.</summary>
+    public static bool HasValidKeys(MemberChange change) => !change.IsExtended
+        || change.Administrators.Keys.Select(a => a.PublicKey).Append(change.PublicKey).Append(change.InvitationKey)
+            .All(key => key.IsEmpty || PublicKeys.IsOnCurve(key.Span));
+
+    private static bool IsOfOneClient(MemberChange change) => change.Principal >= Limits.FirstClientId
+        && change is { Kind: ChangeKind.Member or ChangeKind.Acceptance or ChangeKind.Invitation, Uses: 0 };
+
+    private static string? ProblemInChain(MemberChange change, ClusterConfig members) => change.Kind switch
     {
         ChangeKind.Settings => change.Settings.Count == 0 ? "it names no setting"
             : TunableSettings.Problem(members, change.Settings),
@@ -32,18 +52,10 @@ internal static class ChangeRules
         ChangeKind.Withdrawal => ClientPlaces.IsStandingId(change.Principal) ? null : OfPlace(change, members),
         ChangeKind.Invitation when change.Uses != 0 =>
             OfStanding(change) ?? OfSizes(change) ?? OfKeys(change) ?? OfTerms(change),
-        ChangeKind.Sibling when ClientPlaces.Find(members.Clients, change.Owner) is not { Exists: true } =>
-            $"there is no client {change.Owner}",
-        ChangeKind.Sibling or ChangeKind.Lapse => OfClient(change, members),
         ChangeKind.Address => OfPlace(change, members) ?? OfSizes(change) ?? OfReplica(change, members),
         _ => OfPlace(change, members) ?? OfSizes(change) ?? OfKeys(change) ?? OfTerms(change)
-            ?? (change.Principal < Limits.FirstClientId ? OfReplica(change, members) : OfClient(change, members)),
+            ?? (change.Principal < Limits.FirstClientId ? OfReplica(change, members) : null),
     };
-
-    /// <summary>Whether all keys that it brings are on the curve. Slow, so only checked before execution.</summary>
-    public static bool HasValidKeys(MemberChange change) => !change.IsExtended
-        || change.Administrators.Keys.Select(a => a.PublicKey).Append(change.PublicKey).Append(change.InvitationKey)
-            .All(key => key.IsEmpty || PublicKeys.IsOnCurve(key.Span));
 
     private static string? OfPlace(MemberChange change, ClusterConfig members)
     {
@@ -105,7 +117,8 @@ internal static class ChangeRules
     private static string? OfTerms(MemberChange change)
     {
         if ((change.Uses != 0 && change.Kind != ChangeKind.Invitation)
-            || (change.HasLaterTerms && (change.Principal < Limits.FirstClientId || change.Revokes)))
+            || (change.HasLaterTerms && change.Principal < Limits.FirstClientId)
+            || (change.Revokes && (change with { Generation = 0 }).HasLaterTerms))
         {
             return "it has terms that do not belong to its kind";
         }
@@ -116,16 +129,14 @@ internal static class ChangeRules
         return Subdirectories.IsValid(change.Subdirectory) ? null : Subdirectories.Rule;
     }
 
-    private static string? OfClient(MemberChange change, ClusterConfig members)
+    private static string? OfHolder(MemberChange change, ClusterConfig members)
     {
-        if (ClientPlaces.Find(members.Clients, change.Principal) is not { } client)
+        ClientInfo client = members.FindClient(new ClientId(change.Principal))!;
+        int named = client.IsRegistered ? client.Generation : 0;
+        return (change.Revokes, client.Exists) switch
         {
-            return $"there is no place for a client {change.Principal}";
-        }
-        bool removes = change.Revokes || change.Kind == ChangeKind.Lapse;
-        return (removes, client.Exists) switch
-        {
-            (true, true) => null,
+            (true, true) when client.Owner is null && change.Generation == named => null,
+            (true, true) => $"{client.Id} is another client than this change names",
             (false, true) => $"{client.Id} has a key",
             (false, false) when change.Generation == client.NextGeneration => null,
             _ when client.IsRevoked => $"{client.Id} has been revoked",

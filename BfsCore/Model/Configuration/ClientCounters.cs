@@ -21,4 +21,8 @@ internal static class ClientCounters
     }
 
     public static bool IsOf(ulong counter, int generation) => Marked(counter, generation) == counter;
+
+    /// <summary>Whether it is of this holder or a later one, as far as marks that repeat can tell.</summary>
+    public static bool IsFrom(ulong counter, int generation) => generation == 0 || (MarkOf(counter) != 0
+        && (MarkOf(counter) + Marks - MarkOf(Marked(0, generation))) % Marks < Marks / 2);
 }

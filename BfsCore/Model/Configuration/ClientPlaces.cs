@@ -3,13 +3,15 @@ namespace BfsCore;
 /// <summary>Who has which of the clients' places (docs/internals/membership.md, "Places").</summary>
 internal static class ClientPlaces
 {
+    public const int MaxPlaces = 1024;
+
     /// <summary>The further places that one key may take for its mounts.</summary>
     public const int MaxSiblings = 7;
 
     /// <summary>An invitation for several machines has no place, and is known by a number from here on.</summary>
     public const int FirstStandingId = 100_000;
 
-    public const int MaxStanding = 1024;
+    public const int MaxStanding = 64;
 
     public static bool IsStandingId(int principal) =>
         principal is >= FirstStandingId and < FirstStandingId + MaxStanding;
@@ -22,22 +24,16 @@ internal static class ClientPlaces
     public static IEnumerable<ClientInfo> WithKeyOf(IReadOnlyList<ClientInfo> clients, ClientInfo client) =>
         clients.Where(other => other.Exists && other.KeyOwner == client.KeyOwner);
 
-    /// <summary>The places that a change affects, as they are afterwards. Any change is allowed.</summary>
-    public static ClientInfo[] After(IReadOnlyList<ClientInfo> clients, MemberChange change)
+    /// <summary>A client's place after a change of it.</summary>
+    public static ClientInfo After(ClientInfo place, MemberChange change)
     {
-        if (Find(clients, change.Principal) is not { } place)
+        if (!change.Revokes)
         {
-            return [];
+            return change.AdmitsClient ? ClientOf(change) : place;
         }
-        if (change.Revokes || change.Kind == ChangeKind.Lapse)
-        {
-            return [.. WithKeyOf(clients, place).Select(one => one with { IsRevoked = true, LeftAt = change.Number })];
-        }
-        if (change.Kind == ChangeKind.Sibling && Find(clients, change.Owner) is { } owner)
-        {
-            return [owner with { Id = place.Id, Generation = change.Generation, Owner = owner.Id }];
-        }
-        return change.Kind is ChangeKind.Member or ChangeKind.Acceptance ? [ClientOf(change)] : [];
+        // Of a registered client, the chain knows the generation alone.
+        ClientInfo revoked = change.Generation > place.Generation ? ClientOf(change) : place;
+        return revoked with { IsRevoked = true, LeftAt = change.Number };
     }
 
     /// <summary>The client that a change adds or invites.</summary>
@@ -55,13 +51,13 @@ internal static class ClientPlaces
         clients.Where(place => !place.Exists).OrderBy(place => place.LeftAt);
 
     /// <summary>
-    /// The place for a machine that joins without an administrator. They take theirs from the other end, so that their
-    /// open proposals stay valid. Ephemeral clients follow each other in few places.
+    /// The places for a machine that registers, the best first. Administrators take theirs from the other end, so that
+    /// their open proposals stay valid. Clients that come and go follow each other in few places.
     /// </summary>
-    public static ClientInfo? ForJoining(ClusterConfig members)
+    public static IEnumerable<ClientInfo> ForJoining(ClusterConfig members)
     {
         HashSet<int> invited = [.. members.Invitations.Select(invitation => invitation.Principal)];
         return Vacant(members.Clients).Where(place => !invited.Contains(place.Id.Value))
-            .OrderBy(place => (place.SilenceSeconds > 0, !place.IsRevoked)).LastOrDefault();
+            .OrderBy(place => (place.IsRegistered || place.SilenceSeconds > 0, !place.IsRevoked)).Reverse();
     }
 }

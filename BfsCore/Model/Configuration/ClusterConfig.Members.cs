@@ -24,6 +24,9 @@ public sealed partial record ClusterConfig
     /// <summary>The invitations that are neither used nor withdrawn. They may have expired.</summary>
     internal IReadOnlyList<MemberChange> Invitations { get; private init; } = [];
 
+    /// <summary>As far as it is known here. <see cref="Clients"/> and <see cref="Invitations"/> include it.</summary>
+    internal ClientRegistry Registry { get; private init; } = ClientRegistry.Empty;
+
     /// <summary>The members as the cluster file names them, without later changes.</summary>
     internal ClusterConfig Founding => Before ?? this;
 
@@ -36,9 +39,9 @@ public sealed partial record ClusterConfig
 
     /// <summary>Who may sign the next change.</summary>
     internal Authority Authority => new(Identity(), Administrators, Term,
-        new Signers([.. Replicas.Select(r => new Administrator(r.Id.ToString(), r.PublicKey))], Quorum), Invitations)
+        new Signers([.. Replicas.Select(r => new Administrator(r.Id.ToString(), r.PublicKey))], Quorum),
+        OfChain?.Invitations ?? Invitations)
     {
-        Clients = Clients,
         Bases = Bases,
     };
 
@@ -49,6 +52,9 @@ public sealed partial record ClusterConfig
     internal byte[] EnvelopeSecret => [.. Founding.Administrators.Keys.SelectMany(a => a.PublicKey.ToArray())];
 
     private ClusterConfig? Before { get; init; }
+
+    /// <summary>The lists without the registry; null if that is empty.</summary>
+    private (IReadOnlyList<ClientInfo> Clients, IReadOnlyList<MemberChange> Invitations)? OfChain { get; init; }
 
     private long GrownBytes { get; init; }
 
@@ -73,6 +79,7 @@ public sealed partial record ClusterConfig
             Bases = ProposalBases.Founding,
             GrownBytes = 0,
             Invitations = [],
+            OfChain = null,
             Changes = [],
             Before = Founding,
         }).Then(changes.OrderBy(c => c.Number));
@@ -82,13 +89,13 @@ public sealed partial record ClusterConfig
     internal ClusterConfig Then(IEnumerable<MemberChange> changes)
     {
         // The lists are filled in place, so that a long chain takes linear time.
-        (ReplicaInfo[] replicas, ClientInfo[] clients) = ([.. Replicas], [.. Clients]);
+        (ReplicaInfo[] replicas, ClientInfo[] clients) = ([.. Replicas], [.. OfChain?.Clients ?? Clients]);
         List<MemberChange> applied = [.. Changes];
         Authority authority = Authority;
-        ClusterConfig config = this with { Replicas = replicas, Clients = clients, Before = Founding };
+        ClusterConfig config = this with { Replicas = replicas, Clients = clients, OfChain = null, Before = Founding };
         foreach (MemberChange change in changes)
         {
-            if (change.FirstProblem(config) is not null)
+            if (!ChangeRules.Follows(change, config))
             {
                 continue;
             }
@@ -104,20 +111,46 @@ public sealed partial record ClusterConfig
             {
                 replicas[change.Principal] = ReplicaAfter(replicas[change.Principal], change);
             }
-            foreach (ClientInfo client in ClientPlaces.After(clients, change))
+            else if (ClientPlaces.Find(clients, change.Principal) is { } place)
             {
-                clients[ClientIndex(client.Id)] = client;
+                clients[ClientIndex(place.Id)] = ClientPlaces.After(place, change);
             }
             authority = authority.After(change);
             applied.Add(change);
         }
-        return config with
+        config = config with
         {
             Administrators = authority.Administrators,
             Term = authority.Term,
             Bases = authority.Bases,
             Invitations = authority.Invitations,
             Changes = applied,
+        };
+        return config.With(Registry);
+    }
+
+    /// <summary>The configuration with this registry instead of its own.</summary>
+    internal ClusterConfig With(ClientRegistry registry)
+    {
+        if (registry == Registry && (registry.IsEmpty || OfChain is not null))
+        {
+            return this;
+        }
+        (IReadOnlyList<ClientInfo> clients, IReadOnlyList<MemberChange> invitations) =
+            OfChain ?? (Clients, Invitations);
+        ClusterConfig chain = this with
+        {
+            Registry = registry,
+            Clients = clients,
+            Invitations = invitations,
+            OfChain = null,
+            Before = Founding,
+        };
+        return registry.IsEmpty ? chain : chain with
+        {
+            Clients = registry.ClientsOf(chain),
+            Invitations = registry.InvitationsOf(chain),
+            OfChain = (clients, invitations),
         };
     }
 
@@ -148,6 +181,10 @@ public sealed partial record ClusterConfig
 
     internal MemberChange? FindAcceptance(ReadOnlySpan<byte> invitationKey) =>
         Find(Changes, ChangeKind.Acceptance, invitationKey);
+
+    /// <summary>Whether all machines that an invitation admits have joined.</summary>
+    internal bool IsUsedUp(MemberChange invitation) => invitation.Uses == 0
+        ? FindAcceptance(invitation.InvitationKey.Span) is not null : Registry.UsesOf(invitation) >= invitation.Uses;
 
     /// <summary>The vacant places that no valid invitation reserves, in the order of their use.</summary>
     internal IEnumerable<ClientInfo> FreeClientPlaces(long nowNanos)

@@ -68,8 +68,8 @@ public sealed record ClientInfo(ClientId Id, string Name, ReadOnlyMemory<byte> P
     public bool Exists => !IsRevoked && !PublicKey.IsEmpty;
 
     /// <summary>
-    /// How many clients have had this <see cref="Id"/> before. A service that keeps something for each client should
-    /// keep this with it.
+    /// Increases with each client that gets this <see cref="Id"/>. A service that keeps something for each client
+    /// should keep this with it.
     /// </summary>
     public int Generation { get; init; }
 
@@ -82,8 +82,14 @@ public sealed record ClientInfo(ClientId Id, string Name, ReadOnlyMemory<byte> P
     /// <summary>The client that has taken this place for a further mount; null if it is a member by itself.</summary>
     internal ClientId? Owner { get; init; }
 
-    /// <summary>The number of the change that revoked it; 0 if none has.</summary>
+    /// <summary>The number of the standing invitation that has admitted it; 0 if none has.</summary>
+    internal int Invitation { get; init; }
+
+    /// <summary>The number of the change that revoked it, or the greatest if it has lapsed; otherwise 0.</summary>
     internal long LeftAt { get; init; }
+
+    /// <summary>It has its place by the <see cref="ClientRegistry"/>, not by the chain.</summary>
+    internal bool IsRegistered => Invitation != 0 || Owner is not null;
 
     internal bool IsConfined => Subdirectory.Length > 0;
 

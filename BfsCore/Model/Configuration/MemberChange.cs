@@ -87,11 +87,8 @@ public sealed record MemberChange
     internal string Subdirectory { get; init; } = "";
     internal int SilenceSeconds { get; init; }
 
-    /// <summary>Of an invitation for any free places: how many machines may yet use it. Otherwise 0.</summary>
+    /// <summary>Of a standing invitation, which is for any vacant places: how many machines may use it.</summary>
     internal int Uses { get; init; }
-
-    /// <summary>Of a sibling: the client whose key and terms it has.</summary>
-    internal int Owner { get; init; }
 
     /// <summary>Of a movable change: see <see cref="ProposalBases"/>.</summary>
     internal Digest Basis { get; init; }
@@ -108,7 +105,7 @@ public sealed record MemberChange
     internal bool CanExpire => IsMovable || !InvitationKey.IsEmpty;
 
     /// <summary>Only such a change shows that earlier ones were executed.</summary>
-    internal bool IsOfAdministrators => Kind is not (ChangeKind.Acceptance or ChangeKind.Sibling or ChangeKind.Lapse);
+    internal bool IsOfAdministrators => Kind != ChangeKind.Acceptance;
 
     /// <summary>The change that its signers knew to be confirmed; zero if there is none.</summary>
     internal Digest Confirmed => this switch
@@ -118,8 +115,7 @@ public sealed record MemberChange
         _ => Previous,
     };
 
-    internal bool AdmitsClient =>
-        Kind is ChangeKind.Member or ChangeKind.Acceptance or ChangeKind.Sibling && !Revokes && !IsOfReplica;
+    internal bool AdmitsClient => Kind is ChangeKind.Member or ChangeKind.Acceptance && !Revokes && !IsOfReplica;
 
     /// <summary>Whether it has terms that builds before version 9 cannot read.</summary>
     internal bool HasLaterTerms => Generation != 0 || Subdirectory.Length > 0 || SilenceSeconds != 0 || Uses != 0;
@@ -135,7 +131,7 @@ public sealed record MemberChange
     {
         get
         {
-            if (HasLaterTerms || IsMovable || Kind is ChangeKind.Sibling or ChangeKind.Lapse)
+            if (HasLaterTerms || IsMovable)
             {
                 return ProtocolFeatures.ReusedPlaces;
             }

@@ -50,18 +50,23 @@ internal sealed class Peers(ReplicaId id, ClusterConfig config, ReplicaKeys keys
         {
             network.Move(moved.Id, moved.Host, moved.Port);
         }
-        foreach ((ClientInfo was, ClientInfo now) in before.Clients.Zip(Applied.Clients))
-        {
-            if (was.Generation != now.Generation || !was.PublicKey.Span.SequenceEqual(now.PublicKey.Span))
-            {
-                keys.Replace(now);
-            }
-        }
+        ReplaceClients(before);
         for (int client = 0; ConcernsClients(change) && client < Applied.Clients.Count; client++)
         {
             Notify(client, change);
         }
         return replaced;
+    }
+
+    /// <summary>Uses the state's registry. Until then, only the records in the host's files are known.</summary>
+    public void Apply(ClientRegistry registry)
+    {
+        ClusterConfig before = Applied;
+        Applied = before.With(registry);
+        if (!ReferenceEquals(before, Applied))
+        {
+            ReplaceClients(before);
+        }
     }
 
     /// <summary>A client that begins a session may know only replicas that were replaced long ago.</summary>
@@ -76,6 +81,17 @@ internal sealed class Peers(ReplicaId id, ClusterConfig config, ReplicaKeys keys
     /// <summary>Clients learn of other changes with their next check.</summary>
     private static bool ConcernsClients(MemberChange change) =>
         change.IsOfReplica || change.Kind is ChangeKind.Address or ChangeKind.Settings or ChangeKind.Administrators;
+
+    private void ReplaceClients(ClusterConfig before)
+    {
+        foreach ((ClientInfo was, ClientInfo now) in before.Clients.Zip(Applied.Clients))
+        {
+            if (was.Generation != now.Generation || !was.PublicKey.Span.SequenceEqual(now.PublicKey.Span))
+            {
+                keys.Replace(was, now);
+            }
+        }
+    }
 
     private void Notify(int client, MemberChange change)
     {

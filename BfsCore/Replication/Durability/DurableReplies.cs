@@ -10,8 +10,8 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
     StateMachine machine, LeaseTable leases, ReplySender replies, DiskProgress disk, BoundPrefix bound,
     DurabilityMark mark, DiskReports reports)
 {
-    /// <summary>Stand for the last member change and the last checkpoint among the slots that wait.</summary>
-    private const int MemberChangePlace = -1, CheckpointPlace = -2;
+    /// <summary>Stand for the last member change, checkpoint and registration among the slots that wait.</summary>
+    private const int MemberChangePlace = -1, CheckpointPlace = -2, RegistrationPlace = -3;
 
     /// <summary>Per waiting slot: the number that must be on disks, and when the first reply left, or 0.</summary>
     private readonly SortedDictionary<int, (SeqNum Seq, long RepliedMicros)> _waiting = [];
@@ -51,6 +51,8 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
 
     /// <summary>Makes a member change durable, for which no client retransmits.</summary>
     public void AwaitMemberChange(SeqNum seq) => Await(MemberChangePlace, seq);
+
+    public void AwaitRegistration(SeqNum seq) => Await(RegistrationPlace, seq);
 
     public void AwaitCheckpoint(SeqNum seq) => Await(CheckpointPlace, seq);
 
@@ -149,7 +151,7 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
         disk.Want(seq);
         // The sync waits for the batch to commit.
         voter.FlushCommits();
-        if (place is MemberChangePlace or CheckpointPlace)
+        if (place is MemberChangePlace or CheckpointPlace or RegistrationPlace)
         {
             // This disk may have it already.
             SendReady();

@@ -78,10 +78,20 @@ internal sealed class Members
             return;
         }
         changes.Reverse();
-        ClusterConfig start = changes is [var first, ..] && first.Previous == Last ? InForce : InForce.Founding;
+        ClusterConfig start = changes is [var first, ..] && first.Previous == Last
+            ? InForce : InForce.Founding.With(InForce.Registry);
         if (AreAuthorized(start.Authority, changes))
         {
             (Last, InForce) = (last, start.Then(changes));
+        }
+    }
+
+    /// <summary>Updates the members to a state with this registry.</summary>
+    public void UseRegistry(ClientRegistry registry)
+    {
+        if (!registry.Records.SequenceEqual(InForce.Registry.Records))
+        {
+            InForce = InForce.With(registry);
         }
     }
 

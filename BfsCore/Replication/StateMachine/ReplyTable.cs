@@ -11,7 +11,8 @@ namespace BfsCore.Replication;
 ///
 /// Page 0 holds agreed time, the version, the size, each replica's last recovery and space limit, and the last member
 /// change. Then comes a 512-byte record per slot, with short results inline; then a sparse 64 KB area per slot for long
-/// results. No result fills an area: the ends of a client's first two areas hold its verifiers.
+/// results. No result fills an area: the ends of a client's first two areas hold its verifiers. The rest of page 0 and
+/// the end of each client's last area belong to the <see cref="RegistryTable"/>.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ReplyTable
@@ -101,8 +102,11 @@ public sealed class ReplyTable
         _replicas = config.N;
         _overflowStart = OverflowStart(_clients, _slotsPerClient);
         (_firstVersion, _maxFaulty) = (config.FirstVersion, config.F);
+        Registry = new RegistryTable(region, MembersAt + Unsafe.SizeOf<MemberState>(), _clients, RegistrationAt);
         BfsAssert.That(region.SizeBytes >= SizeFor(config));
     }
+
+    internal RegistryTable Registry { get; }
 
     /// <summary>The table's size in bytes, a whole number of pages.</summary>
     public static long SizeFor(ClusterConfig config) => SizeFor(config.Clients.Count, config.SlotsPerClient);
@@ -242,10 +246,15 @@ public sealed class ReplyTable
     /// <summary>Clears a place for its next holder, and makes all requests of the earlier ones stale.</summary>
     internal void Reuse(int client, int generation)
     {
+        byte[] registration = _region.Read(RegistrationAt(client), Registration.SizeBytes).ToArray();
         _region.Modify(RecordAt(client, 0), _slotsPerClient * RecordBytes).Clear();
         for (long at = OverflowAt(client, 0); at < OverflowAt(client + 1, 0); at += PagedState.PageBytes)
         {
             _region.ClearPage(at);
+        }
+        if (registration.AsSpan().ContainsAnyExcept((byte)0))
+        {
+            registration.CopyTo(_region.Modify(RegistrationAt(client), registration.Length));
         }
         _region.Modify<Record>(RecordAt(client, 0)).Session = ClientCounters.Marked(0, generation);
     }
@@ -315,6 +324,10 @@ public sealed class ReplyTable
 
     private long VerifierAt(int client, int slot) =>
         OverflowAt(client, (slot / VerifiersPerArea) + 1) - (((slot % VerifiersPerArea) + 1) * sizeof(long));
+
+    /// <summary>The last area has verifiers only if it is the first too, and then just one.</summary>
+    private long RegistrationAt(int client) =>
+        OverflowAt(client, _slotsPerClient - 1) + Limits.MaxResultBytes + Unsafe.SizeOf<SessionVerifier>();
 
     private long RecordAt(int client, int slot) =>
         PagedState.PageBytes + ((((long)client * _slotsPerClient) + slot) * RecordBytes);

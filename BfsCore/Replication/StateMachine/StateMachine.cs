@@ -146,6 +146,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         {
             RequireKnownVersion();
             members.Follow(Replies.Members.Digest);
+            members.UseRegistry(ClientRegistry.Of(Replies.Registry.Read()));
             // While a change is missing, those in force may be of another history: the state's own record has to do.
             OpenRegion(members.Missing.IsZero ? members.InForce.SizeBytes : RecordedSizeBytes);
             if (_isOpen)

@@ -11,13 +11,17 @@ internal interface ISystemOperation
     /// <summary>Queues a request with a right signature for ordering, or drops it.</summary>
     void Admit(in Request request, ReplicaId from);
 
+    /// <summary>Whether a queued request has become invalid, so that a correct primary may not order it.</summary>
+    bool IsStale(ReadOnlySpan<byte> operation) => false;
+
     /// <summary>Must depend on the replicated state and the batch alone.</summary>
     /// <param name="timeNanos">The batch's agreed wall-clock time.</param>
     void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos);
 }
 
 /// <summary>Hands the requests of replicas to their operations.</summary>
-internal sealed class SystemOperations(Inbox inbox, StateMachine machine, ISystemOperation[] operations)
+internal sealed class SystemOperations(ReplicaCore core, StateMachine machine, PendingRequests pending,
+    ISystemOperation[] operations)
 {
     public void Admit(in Request request, ReplicaId from, bool proven)
     {
@@ -26,7 +30,7 @@ internal sealed class SystemOperations(Inbox inbox, StateMachine machine, ISyste
             operation.Admit(request, from);
             return;
         }
-        inbox.Drop(proven ? DropReason.Malformed : DropReason.BadSignature, from);
+        core.Inbox.Drop(proven ? DropReason.Malformed : DropReason.BadSignature, from);
     }
 
     public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
@@ -34,6 +38,15 @@ internal sealed class SystemOperations(Inbox inbox, StateMachine machine, ISyste
         if (machine.IsOfMember(from, request))
         {
             Find(request.Operation)?.Execute(request, from, seq, timeNanos);
+        }
+        // The chain and the registry restrict each other.
+        for (int i = 0; i < core.N; i++)
+        {
+            if (pending.Of(new ReplicaId(i)) is { } waiting
+                && Find(waiting.Operation)?.IsStale(waiting.Operation) == true)
+            {
+                pending.Remove(waiting);
+            }
         }
     }
 

@@ -1,5 +1,3 @@
-using BfsCore.Messages;
-
 namespace BfsCore.Replication;
 
 /// <summary>
@@ -39,25 +37,18 @@ internal sealed class Lapses(ReplicaCore core, StateMachine machine, Members mem
         return true;
     }
 
-    /// <returns>A signed change that removes such a client, or null.</returns>
-    public MemberChange? TryPropose()
+    /// <returns>Such a client, or null. The state is searched once a second.</returns>
+    public ClientInfo? FindDue()
     {
         if (core.NowMicros - _checkedMicros < CheckMicros)
         {
             return null;
         }
         _checkedMicros = core.NowMicros;
-        if (!machine.IsReady || machine.TryRead(_ => FindDue()) is not { } client)
-        {
-            return null;
-        }
-        MemberChange lapse = ChangeOf.Lapse(client.Id).ProposedTo(members.InForce);
-        byte[] signature = new byte[MessageFormat.SignatureBytes];
-        core.Keys.Sign(ChangeEncoding.Statement(lapse), signature);
-        return lapse.With([new ChangeSignature(core.Id.Value, signature)]);
+        return machine.IsReady ? machine.TryRead(_ => Search()) : null;
     }
 
-    private ClientInfo? FindDue()
+    private ClientInfo? Search()
     {
         ClientInfo[] ephemeral = [.. members.InForce.Clients.Where(c => c is { Exists: true, SilenceSeconds: > 0 })];
         if (ephemeral.Length == 0)

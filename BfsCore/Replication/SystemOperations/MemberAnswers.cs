@@ -13,13 +13,13 @@ internal sealed class MemberAnswers(ReplicaId id, ClusterConfig config, ReplicaK
 
     /// <param name="query">A well-formed query.</param>
     /// <param name="last">The last durable change; null if there is none.</param>
-    /// <param name="wanted">The change that the query asks for; null if it is unknown here.</param>
-    public void Answer(ReadOnlySpan<byte> query, SourceAddress source, MemberChange? last, MemberChange? wanted)
+    /// <param name="wanted">What the query asks for; empty if it is unknown here.</param>
+    public void Answer(ReadOnlySpan<byte> query, SourceAddress source, MemberChange? last, ReadOnlySpan<byte> wanted)
     {
         (long number, Digest digest) = (last?.Number ?? 0, last?.Digest ?? default);
         MemberQuery.Proof proof = MemberQuery.ProofOf(query);
         Span<byte> answer = outbox.Buffer.AsSpan(0, MemberMessage.Write(outbox.Buffer, id, number, digest,
-            wanted is null ? default : wanted.Bytes.Span, (uint)MemberQuery.SerialOf(query),
+            wanted, (uint)MemberQuery.SerialOf(query),
             proof == MemberQuery.Proof.Signature ? Sign(number, digest) : default, query.Length));
         if (proof == MemberQuery.Proof.Mac)
         {

@@ -12,6 +12,7 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     private readonly MemberFollower _follower = new(core.Id, core.Config, core.Keys, core.Outbox,
         new AddressTrial(core.Id, core.Peers, core.Ports.Network, core.Agenda));
     private readonly MemberAnswers _answers = new(core.Id, core.Config, core.Keys, core.Outbox);
+    private readonly RegistryConfirmation _registry = new(core, machine, members, disk, durable);
 
     /// <summary>The last change of the state that is known to be durable.</summary>
     private MemberChange? _confirmed;
@@ -21,6 +22,12 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     private (Digest Chain, long Number) _appliedThrough;
 
     public void FollowState()
+    {
+        FollowChain();
+        _registry.FollowState();
+    }
+
+    private void FollowChain()
     {
         if (members.Last == _confirmedDigest || !machine.IsReady)
         {
@@ -49,12 +56,17 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
             core.Inbox.Drop(DropReason.Malformed);
             return;
         }
+        if (RegistryPage.IndexIn(MemberQuery.NumberOf(message)) is { } page)
+        {
+            _answers.Answer(message, core.Inbox.Source, _confirmed, _registry.Page(page));
+            return;
+        }
         MemberChange? change = MemberQuery.NumberOf(message) switch
         {
             0 => wanted.IsZero ? LastFor(message) : members.Find(wanted),
             long number => core.Peers.Applied.FindChange(number),
         };
-        _answers.Answer(message, core.Inbox.Source, _confirmed, change);
+        _answers.Answer(message, core.Inbox.Source, _confirmed, change is null ? default : change.Bytes.Span);
     }
 
     /// <summary>A chain that the others confirm is applied, unless the state has another one.</summary>

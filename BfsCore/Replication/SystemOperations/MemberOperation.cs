@@ -21,14 +21,14 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
 
     private readonly AnswerBudget _checks = new(1, ChecksPerPeriod, ChecksPerPeriod, CheckPeriodMicros);
 
-    private readonly Lapses _lapses = new(core, machine, members);
-
     /// <summary>What a command has sent, until it is executed.</summary>
     private MemberChange? _proposed;
     private (ulong Counter, byte[] Message) _request;
     private long _proposedMicros;
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    public bool IsProposing => _proposed is not null;
 
     /// <summary>For a rescue without the cluster file, which has no keys: decides which changes execute.</summary>
     public Predicate<MemberChange>? AcceptsInstead { get; set; }
@@ -96,10 +96,6 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         {
             ProposeAgain(undone);
         }
-        if (_proposed is null && core.View.IsActive && requests.MayWrite && _lapses.TryPropose() is { } lapse)
-        {
-            Propose(lapse, core.NowMicros);
-        }
         bool isReserved = _proposed is { Kind: ChangeKind.Size } size && _request.Counter == 0
             && statements.HasQuorum(size.SizeBytes);
         if (core.NowMicros < DeadlineMicros && !isReserved)
@@ -148,11 +144,13 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         requests.Queue(request, from);
     }
 
+    public bool IsStale(ReadOnlySpan<byte> operation) =>
+        MemberChange.TryParse(ChangeIn(operation), out MemberChange change) && !IsNext(change);
+
     public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
     {
-        if (ReadNext(request) is not { } change || IsUntimely(change, timeNanos)
-            || (NeedsReservations(change) && !HasReservations(request, change, timeNanos))
-            || (change.Kind == ChangeKind.Lapse && _lapses.TryPostpone(change.Principal, timeNanos)))
+        if (ReadNext(request) is not { } change || change.IsTooLateAt(timeNanos)
+            || (NeedsReservations(change) && !HasReservations(request, change, timeNanos)))
         {
             return;
         }
@@ -179,7 +177,7 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         {
             Admit(core.Config.ClientIndex(new ClientId(change.Principal)));
         }
-        if (change.Kind is ChangeKind.Member or ChangeKind.Acceptance or ChangeKind.Lapse || change.Generation > 0)
+        if (change.Kind is ChangeKind.Member or ChangeKind.Acceptance)
         {
             // A revoked client may have cached results.
             leases.EverythingChanges();
@@ -284,10 +282,7 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         && machine.Replies.Version >= change.NeededVersion;
 
     /// <summary>By this replica's estimate of the time at which it would execute.</summary>
-    private bool HasExpired(MemberChange change) => IsUntimely(change, machine.ClockAt(core.Clock.Now.WallNanos));
-
-    private bool IsUntimely(MemberChange change, long clockNanos) => change.IsTooLateAt(clockNanos)
-        || (change.Kind == ChangeKind.Lapse && !_lapses.IsDue(change.Principal, clockNanos));
+    private bool HasExpired(MemberChange change) => change.IsTooLateAt(machine.ClockAt(core.Clock.Now.WallNanos));
 
     private bool IsAuthorized(MemberChange change) =>
         change.RefusalIn(members.InForce, nowNanos: long.MinValue) is null;

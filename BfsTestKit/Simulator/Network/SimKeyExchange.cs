@@ -17,7 +17,7 @@ internal sealed class SimKeyExchange(int replicas, ulong clusterSecret, ulong co
     private ulong _counter = counter;
 
     public void Replace(int principal, ReadOnlyMemory<byte> publicKey) =>
-        _replaced[principal] = BitConverter.ToInt32(publicKey.Span[1..]);
+        _replaced[principal] = publicKey.IsEmpty ? -1 : BitConverter.ToInt32(publicKey.Span[1..]);
 
     /// <summary>A principal with its present key.</summary>
     private int Keyed(int principal) => Keyed(principal, _replaced.GetValueOrDefault(principal));

@@ -24,6 +24,7 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
 
     /// <summary>Changes with one number, of which one will be executed.</summary>
     private readonly List<Attempt> _pending = [];
+    private PendingRegistration? _registration;
     private long _resendMicros;
     private long _queryMicros;
     private long _intervalMicros;
@@ -34,11 +35,16 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         public ulong Vouchers { get; set; }
     }
 
+    private sealed record PendingRegistration(RegistrationRequest Request, Action Confirmed)
+    {
+        public ulong Vouchers { get; set; }
+    }
+
     public IReadOnlyList<MemberChange> Confirmed => _confirmed;
 
     public ClusterConfig Members { get; private set; } = world.Config;
 
-    public bool IsIdle => _pending.Count == 0;
+    public bool IsIdle => _pending.Count == 0 && _registration is null;
 
     protected override long NextDeadlineMicros => IsIdle ? long.MaxValue : Math.Min(_resendMicros, _queryMicros);
 
@@ -76,10 +82,20 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         WakeUpSoon();
     }
 
-    public void Send(MemberChange change)
+    /// <summary>Acts for a machine that takes a place by itself. Like that, it needs f+1 replicas' word.</summary>
+    public void Register(RegistrationRequest request, Action confirmed)
+    {
+        _registration = new PendingRegistration(request, confirmed);
+        (_resendMicros, _queryMicros, _intervalMicros) = (0, 0, FirstQueryMicros);
+        WakeUpSoon();
+    }
+
+    public void Send(MemberChange change) => Send(change.Bytes.Span);
+
+    public void Send(ReadOnlySpan<byte> change)
     {
         byte[] message = new byte[MemberMessage.MaxExtendedBytes];
-        int size = MemberMessage.Write(message, null, 0, default, change.Bytes.Span);
+        int size = MemberMessage.Write(message, null, 0, default, change);
         world.Network.CarryToReplicas(Address, message[..size]);
     }
 
@@ -87,25 +103,37 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         machine.Replica.MembersInForce.Changes.All(change => _authorized.Contains(change.Digest)),
         $"{machine} has executed a change that was not authorized");
 
+    /// <summary>At the end, each confirmed registration is in the state, and each replica uses its key.</summary>
+    public void CheckRegistry(Machine machine) => SimulationException.Require(
+        new[] { machine.Replica.MembersInForce, machine.Replica.Applied }.All(members => members.Registry.Records
+            .Select(record => record with { Seconds = 0, HasLapsed = false }).SequenceEqual(Members.Registry.Records)),
+        $"{machine} has other registrations than those that were confirmed");
+
     public void CheckFollowed(ClientId client, MemberChange change) => SimulationException.Require(
         _authorized.Contains(change.Digest) && (Members.FindChange(change.Number) ?? change).Digest == change.Digest,
         $"{client} follows a change {change.Number} that is not in force");
 
     protected override void Tick(Instant now)
     {
-        if (_pending is not [{ Change: var change }, ..])
+        if (IsIdle)
         {
             return;
         }
         if (now.MonotonicMicros >= _resendMicros)
         {
             _pending.FindAll(attempt => attempt.IsDue).ForEach(attempt => Send(attempt.Change));
+            if (_registration is not null)
+            {
+                Send(_registration.Request.Bytes);
+            }
             _resendMicros = now.MonotonicMicros + (ResendMicros * (1 + (_intervalMicros / ResendMicros * 3)));
         }
         if (now.MonotonicMicros >= _queryMicros)
         {
-            byte[] query = new byte[MemberQuery.SizeBytes];
-            MemberQuery.Write(query, change.Digest);
+            WantedChange wanted = _registration is null ? new(_pending[0].Change.Digest)
+                : new(Number: RegistryPage.NumberOf(RegistryPage.IndexOf(_registration.Request.Record.Principal)));
+            byte[] query = new byte[wanted.QueryBytes];
+            MemberQuery.WriteFor(query, wanted);
             world.Network.CarryToReplicas(Address, query);
             _queryMicros = now.MonotonicMicros + _intervalMicros;
             _intervalMicros = Math.Min(2 * _intervalMicros, ResendMicros);
@@ -116,6 +144,11 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
     {
         if (!MemberMessage.TryParse(message, out MemberMessage answer))
         {
+            return;
+        }
+        if (_registration is not null && RegistryPage.TryRead(answer.Change) is { } page)
+        {
+            OnPage(page, _registration, source);
             return;
         }
         Digest last = answer.LastDigest;
@@ -134,6 +167,27 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
             CheckDisks(change);
             attempt.Confirmed();
         }
+    }
+
+    private void OnPage(RegistryPage page, PendingRegistration pending, SourceAddress source)
+    {
+        Registration wanted = pending.Request.Record;
+        if (page.Records.Any(record => record with { Seconds = 0, HasLapsed = false } == wanted))
+        {
+            pending.Vouchers |= 1UL << (int)source.Value;
+        }
+        if (BitOperations.PopCount(pending.Vouchers) < world.Config.WeakQuorum)
+        {
+            return;
+        }
+        world.Note($"the registration of generation {wanted.Generation} is confirmed");
+        ClientRegistry registry = Members.Registry.With(wanted);
+        if (pending.Request.InvitationIn(Members) is { } used)
+        {
+            registry = registry.With(new Registration(used.Principal, 0) { Invitation = wanted.Invitation, Uses = 1 });
+        }
+        (Members, _registration) = (Members.With(registry), null);
+        pending.Confirmed();
     }
 
     /// <summary>A replica that missed a cold restart may still have the change in a batch that was undone.</summary>

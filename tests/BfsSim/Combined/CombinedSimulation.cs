@@ -154,6 +154,10 @@ internal sealed class CombinedSimulation : ISimulation
             _world.Occurred.Add(Feature.Recovery);
             AwaitConvergence();
         }
+        if (_hasPlaces && PlaceNemesis.AwaitLapse(_world, Present))
+        {
+            AwaitConvergence();
+        }
         CheckEnd();
         if (_hasChunks)
         {
@@ -328,6 +332,7 @@ internal sealed class CombinedSimulation : ISimulation
         Machine first = Present.First();
         _world.Promises.CheckEnd(_world.HeadOf(first));
         Present.ToList().ForEach(_world.VerifySnapshots);
+        Present.ToList().ForEach(_world.Admin.CheckRegistry);
         SimulationException.Require(first.Replica.MembersInForce.Changes.Select(c => c.Digest)
             .SequenceEqual(_world.Admin.Confirmed.Select(c => c.Digest)),
             $"{_world.Admin.Confirmed.Count} member changes were confirmed, and others are in force: {Standing()}");

@@ -23,6 +23,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
     private readonly SimKeyExchange _keys;
     private readonly List<MemberChange> _members = [];
     private readonly Dictionary<long, (Call Call, Action<byte[]> Completed)> _outstanding = [];
+    private ClientRegistry _registry = ClientRegistry.Empty;
     private NodePort _port = null!;
     private BftClient? _client;
 
@@ -32,7 +33,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         (_world, _random, _workload) = (world, random.Fork(), workload);
         Id = world.Config.Clients[index].Id;
         IsMember = world.Config.Clients[index].Exists;
-        PublicKey = world.KeyOf(IsMember ? 0 : Id.Value);
+        PublicKey = IsMember ? world.Config.Clients[index].PublicKey.ToArray() : world.KeyOf(Id.Value);
         _keys = world.NewKeys();
         _keys.Replace(Id.Value, PublicKey);
     }
@@ -80,7 +81,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         _outstanding.Clear();
         (_workload as HolderWorkload)?.Restart();
         _world.Promises.Restarted(Id);
-        ClusterConfig members = _world.Config.After(_members);
+        ClusterConfig members = _world.Config.After(_members).With(_registry);
         _port = new NodePort(_world.Network, this, _world.Config.N, members);
         _client = new BftClient(Id, members, _port, _random.Fork(), _keys, this)
         {
@@ -101,12 +102,13 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         WakeUpSoon();
     }
 
-    /// <summary>Another machine takes over the place, with its own key and the changes that have admitted it.</summary>
-    public void PassTo(byte[] publicKey, IReadOnlyList<MemberChange> changes)
+    /// <summary>Another machine takes over the place, with the members that include it.</summary>
+    public void PassTo(ClusterConfig members)
     {
-        _keys.Replace(Id.Value, PublicKey = publicKey);
+        _keys.Replace(Id.Value, PublicKey = members.FindClient(Id)!.PublicKey.ToArray());
+        _registry = members.Registry;
         _members.Clear();
-        _members.AddRange(changes);
+        _members.AddRange(members.Changes);
         _world.Promises.PassedOn(Id);
         Restart();
     }

@@ -412,14 +412,14 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     private bool RevokeClient()
     {
         LedgerClient client = random.Choose(world.Clients.AsSpan(1));
-        if (!world.Admin.IsIdle || !client.IsMember || !_revoked.Add(client))
+        if (!world.Admin.IsIdle || !client.IsMember || PlaceNemesis.IsLast(world.Admin.Members.FindClient(client.Id)!)
+            || !_revoked.Add(client))
         {
             return false;
         }
         world.Note($"{client.Id} is to be revoked");
         world.Promises.RevocationProposed(client.Id);
-        Change(new MemberChange { Number = 0, Principal = client.Id.Value },
-            () => world.Promises.RevocationConfirmed(client.Id));
+        Change(ChangeOf.Revocation(world.Admin.Members, client.Id), () => world.Promises.RevocationConfirmed(client.Id));
         return true;
     }
 
@@ -427,6 +427,16 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     {
         Provoke(150, 30_000);
         world.Admin.Propose(change, () =>
+        {
+            confirmed();
+            Provoke(400, random.Choose(1_000, 500_000));
+        });
+    }
+
+    public void Register(RegistrationRequest request, Action confirmed)
+    {
+        Provoke(150, 30_000);
+        world.Admin.Register(request, () =>
         {
             confirmed();
             Provoke(400, random.Choose(1_000, 500_000));

@@ -8,19 +8,42 @@ using BfsSim.Byzantine;
 namespace BfsSim.Combined;
 
 /// <summary>
-/// Gives the last client's place to one holder after the other, some of them confined. What the former holders have
-/// sent is replayed at their successors, and the <see cref="PromiseChecker"/> lets none of it execute.
+/// Gives the last client's place to one holder after the other, some of them confined. The administrators add them, or
+/// they register: by a standing invitation, or as a sibling of the first client. What the former holders have sent is
+/// replayed at their successors, and the <see cref="PromiseChecker"/> lets none of it execute.
 /// </summary>
 internal sealed class PlaceNemesis(World world, Nemesis nemesis, SimRandom random)
 {
-    private const int HeirKeys = 500;
+    public const string GuestsName = "guests", SiblingsName = "siblings", LapsesName = "lapses";
+
+    private const int HeirKeys = 500, InvitationKeys = 600;
     private const int RetryMicros = 40_000;
     private const int Replays = 24;
+    private const long LapseMicros = 30_000_000;
 
     private readonly LedgerClient _client = world.Clients[^1];
     private readonly List<byte[]> _sent = [];
+    private readonly List<RegistrationRequest> _registrations = [];
 
     private ClientInfo Place => world.Admin.Members.FindClient(_client.Id)!;
+
+    /// <summary>No administrator revokes it: that would revoke the first client too, or race with a lapse.</summary>
+    public static bool IsLast(ClientInfo holder) => holder is { Owner: not null } or { SilenceSeconds: > 0 };
+
+    /// <summary>After the faults, an ephemeral holder is silent, and all replicas must revoke it.</summary>
+    /// <returns>Whether there is one. Agreed time may stand still for long after a clock jump.</returns>
+    public static bool AwaitLapse(World world, IEnumerable<Machine> machines)
+    {
+        ClientId id = world.Clients[^1].Id;
+        if (world.Admin.Members.FindClient(id)!.SilenceSeconds == 0 || world.Occurred.Has(Feature.ClockJump))
+        {
+            return false;
+        }
+        NoProgressException.Require(world.Run(LapseMicros, () => machines.All(machine =>
+            machine.IsUp && machine.Replica.Applied.FindClient(id)!.IsRevoked)), $"the silent {id} does not lapse");
+        world.Tally.Add(LapsesName);
+        return true;
+    }
 
     public void Begin()
     {
@@ -33,7 +56,7 @@ internal sealed class PlaceNemesis(World world, Nemesis nemesis, SimRandom rando
             }
         };
         nemesis.Attempt(0, SecureVersion, RetryMicros);
-        for (int times = random.Between(2, 3); times > 0; times--)
+        for (int times = random.Between(2, 4); times > 0; times--)
         {
             nemesis.Attempt(random.Below(world.Options.HealMicros / random.Choose(2, 8)), PassOn, RetryMicros);
         }
@@ -60,9 +83,13 @@ internal sealed class PlaceNemesis(World world, Nemesis nemesis, SimRandom rando
             Admit();
             return true;
         }
+        if (IsLast(Place))
+        {
+            return true;
+        }
         world.Note($"{_client.Id} is to leave its place");
         world.Promises.RevocationProposed(_client.Id);
-        nemesis.Change(new MemberChange { Number = 0, Principal = _client.Id.Value }, () =>
+        nemesis.Change(ChangeOf.Revocation(world.Admin.Members, _client.Id), () =>
         {
             world.Promises.RevocationConfirmed(_client.Id);
             Admit();
@@ -80,23 +107,61 @@ internal sealed class PlaceNemesis(World world, Nemesis nemesis, SimRandom rando
             MakeTop();
         }
         _client.IsMember = true;
-        nemesis.Change(new MemberChange
+        var terms = new MemberChange
         {
             Number = 0,
             Principal = _client.Id.Value,
             Name = "heir",
-            PublicKey = key,
-            Generation = generation,
             Subdirectory = isConfined ? ConfinementChecker.Top : "",
-        }, () =>
+        };
+        bool isInvited = world.Admin.Members.Invitations.Any(open => open.Principal == terms.Principal);
+        if (generation == 0 || isInvited || random.PerMille(350))
         {
-            _client.IsPaused = false;
-            if (generation > 0)
-            {
-                ReplayLater([.. _sent]);
-                _client.PassTo(key, world.Admin.Confirmed);
-            }
+            nemesis.Change(terms with { PublicKey = key, Generation = generation }, OnAdmitted);
+        }
+        else if (!isConfined && random.PerMille(700))
+        {
+            ClientInfo owner = world.Admin.Members.Clients[0];
+            Register(Registration.Sibling(Place, owner), SiblingsName, owner.PublicKey);
+        }
+        else
+        {
+            Invite(terms with { SilenceSeconds = random.PerMille(400) ? ChangeRules.MinSilenceSeconds : 0 }, key);
+        }
+    }
+
+    private void Invite(MemberChange terms, byte[] key)
+    {
+        byte[] invitationKey = world.KeyOf(InvitationKeys + Place.NextGeneration);
+        nemesis.Change(ChangeOf.Invitation(terms with { Principal = ClientPlaces.FirstStandingId, Uses = 1 },
+            invitationKey, long.MaxValue), () => Register(
+                Registration.Guest(Place, world.Admin.Members.FindInvitation(invitationKey)!, key), GuestsName,
+                invitationKey, key));
+    }
+
+    private void Register(Registration record, string tally, params ReadOnlyMemory<byte>[] keys)
+    {
+        _registrations.Add(RegistrationRequest.Sign(record, world.Admin.Members, [.. keys.Select(NumberedKey.For)]));
+        nemesis.Register(_registrations[^1], () =>
+        {
+            world.Tally.Add(tally);
+            OnAdmitted();
         });
+    }
+
+    private void OnAdmitted()
+    {
+        _client.IsPaused = false;
+        if (Place.Generation > 0)
+        {
+            ReplayLater([.. _sent]);
+            _registrations.ForEach(request => world.Admin.Send(request.Bytes));
+            _client.PassTo(world.Admin.Members);
+        }
+        if (Place.SilenceSeconds > 0)
+        {
+            world.Promises.RevocationProposed(_client.Id);
+        }
     }
 
     private void MakeTop()

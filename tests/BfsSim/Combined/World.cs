@@ -24,7 +24,7 @@ internal sealed class World : IDisposable
     /// <summary>Only a replica that moves is unreachable at its former host; a successor has another key.</summary>
     public const string MovedHost = "moved";
 
-    private const int FoundingReplicaKeys = 100;
+    private const int FoundingReplicaKeys = 100, FirstClientsKey = 499;
     private const long MaxEvents = 2_000_000;
 
     /// <summary>A deserter floods for as long as the run lasts, which says nothing about the correct nodes.</summary>
@@ -73,7 +73,7 @@ internal sealed class World : IDisposable
             Replicas = !HasRealKeys ? Config.Replicas
                 : [.. Config.Replicas.Select(r => r with { PublicKey = KeyOf(FoundingReplicaKeys + r.Id.Value) })],
             Clients = [.. Config.Clients.Select((client, i) => i >= options.Clients - SpareClients
-                && i < options.Clients ? client with { Name = "" } : client with { PublicKey = KeyOf(0) })],
+                && i < options.Clients ? client with { Name = "" } : client with { PublicKey = FoundersKey(i) })],
         };
         Machines = new Machine[options.Replicas];
         _claims = new ClaimChecker(Config, Machines);
@@ -192,6 +192,7 @@ internal sealed class World : IDisposable
         {
             keys.Replace(founder.Id.Value, founder.PublicKey);
         }
+        keys.Replace(Limits.FirstClientId, FoundersKey(0));
         return keys;
     }
 
@@ -258,6 +259,9 @@ internal sealed class World : IDisposable
 
     public static bool AreTooMany(long events, Tally tally) =>
         events >= MaxEvents && events >= MaxEvents + (EventsPerDesertion * tally["lies of Deserter"]);
+
+    /// <summary>The first client can sign for a further place.</summary>
+    private byte[] FoundersKey(int client) => KeyOf(client == 0 && HasRealKeys ? FirstClientsKey : 0);
 
     private void Deliver(int from, int to, byte[] message)
     {

@@ -43,7 +43,7 @@ public static partial class MutantList
             "Administrators = change.Kind == ChangeKind.Administrators ? change.Administrators : Administrators,", ""),
         new("invitation-expiry", "an acceptance that is ordered after its expiry does nothing",
             "membership.md, Who signs", Engine("SystemOperations/MemberOperation"),
-            "IsUntimely(change, timeNanos)", "IsUntimely(change, long.MinValue)"),
+            "change.IsTooLateAt(timeNanos)", "change.IsTooLateAt(long.MinValue)"),
         new("invitation-once", "an invitation ends when it is used or withdrawn", "membership.md, Who signs",
             "BfsCore/Model/Configuration/Authority.cs",
             "_ => [.. Invitations.Where(other => other.Principal != change.Principal)", "_ => [.. Invitations"),

@@ -108,10 +108,13 @@ internal sealed class AdministeredCluster : IDisposable
     public MemberChange SignNext(MemberChange draft) =>
         draft.ProposedTo(Founding.After(Changes)).SignedBy(_administrator);
 
-    public void Send(MemberChange change)
+    public void Send(MemberChange change) => Send(change.Bytes.ToArray());
+
+    /// <summary>A change or a registration.</summary>
+    public void Send(byte[] change)
     {
         byte[] message = new byte[MemberMessage.MaxExtendedBytes];
-        int size = MemberMessage.Write(message, null, 0, default, change.Bytes.Span);
+        int size = MemberMessage.Write(message, null, 0, default, change);
         for (int i = 0; i < Replicas.Count; i++)
         {
             Cluster.Inject(i, i, message[..size]);

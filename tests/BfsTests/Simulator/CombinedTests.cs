@@ -105,6 +105,20 @@ public sealed class CombinedTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
+    public void Seeds_of_places_register_guests_and_siblings_and_let_them_lapse()
+    {
+        string[] missing = [PlaceNemesis.GuestsName, PlaceNemesis.SiblingsName, PlaceNemesis.LapsesName];
+        for (int seed = 1; seed <= MaxSeeds && missing.Length > 0; seed++)
+        {
+            Tally tally = Run(seed, SimProfiles.PlacesName).Tally;
+            missing = Array.FindAll(missing, what => tally[what] == 0);
+        }
+        Assert.Empty(missing);
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
     public void The_same_seed_gives_the_same_trace()
     {
         for (long seed = 1; seed <= 4; seed++)

@@ -1,0 +1,31 @@
+using System.Diagnostics;
+
+namespace BfsCore.Hosting;
+
+/// <summary>Has the replicas give a place to a machine that joins, or that mounts once more.</summary>
+internal static class RegistryClient
+{
+    private static readonly TimeSpan s_answerTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Submits a request until its place has that generation, for whichever machine.</summary>
+    /// <returns>The members then; null if the time is over first, and the request may still execute.</returns>
+    public static async Task<ClusterConfig?> SubmitAsync(ClusterConfig members, RegistrationRequest request,
+        TimeSpan patience)
+    {
+        var exchange = new MemberExchange(members);
+        var survey = new RegistrySurvey(exchange, members, s_answerTimeout);
+        (int place, int generation) = request.Record;
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < patience;)
+        {
+            await exchange.SendAsync(request.Bytes).ConfigureAwait(false);
+            await Task.Delay(s_pollInterval).ConfigureAwait(false);
+            ClientRegistry registry = await survey.AskAsync(place, generation).ConfigureAwait(false);
+            if (registry.Find(place) is { } record && record.Generation >= generation)
+            {
+                return members.With(members.Registry.With(record));
+            }
+        }
+        return null;
+    }
+}

@@ -1,0 +1,94 @@
+using BfsCore.Crypto;
+using BfsCore.Messages;
+
+namespace BfsCore.Hosting;
+
+/// <summary>Reads the registry for a command. A record counts if f+1 replicas have signed it.</summary>
+/// <param name="timeout">How long each query waits for its answer.</param>
+internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig members, TimeSpan timeout)
+{
+    /// <param name="Pages">Those that have come, by index.</param>
+    /// <param name="HasRegistry">False for an earlier build, and for a replica that is silent.</param>
+    private sealed record Claims(Dictionary<int, RegistryPage> Pages, bool HasRegistry)
+    {
+        public bool Covers(int index) => Pages.ContainsKey(index)
+            || (Pages.Count > 0 && Pages.Values.All(page => !page.IsFilled(index)));
+
+        public Registration? Of(int principal) => Pages.GetValueOrDefault(RegistryPage.IndexOf(principal))?.Records
+            .FirstOrDefault(record => record.Principal == principal);
+    }
+
+    /// <summary>Updates the members' registry with all that these replicas say.</summary>
+    public async Task<ClientRegistry> AskAllAsync(IEnumerable<ReplicaInfo> replicas)
+    {
+        Claims[] claims = await Task.WhenAll(replicas.Select(AskAllAsync)).ConfigureAwait(false);
+        bool isComplete = Enumerable.Range(0, RegistryPage.Count)
+            .All(index => claims.Count(one => one.Covers(index)) >= members.WeakQuorum);
+        ClientRegistry registry = Merge(claims);
+        return isComplete || claims.Count(one => one.HasRegistry) < members.WeakQuorum
+            ? registry : registry.AsIncomplete();
+    }
+
+    /// <summary>The same for one place. It ends when f+1 replicas have this generation, or a quorum answered.</summary>
+    public async Task<ClientRegistry> AskAsync(int principal, int generation)
+    {
+        List<Claims> claims = [];
+        ClientRegistry registry = members.Registry;
+        int index = RegistryPage.IndexOf(principal);
+        await foreach (Task<Claims> answer in Task.WhenEach(members.Replicas.Select(replica => AskAsync(replica, index))
+            .ToArray()).ConfigureAwait(false))
+        {
+            claims.Add(await answer.ConfigureAwait(false));
+            registry = Merge(claims);
+            if (registry.Find(principal)?.Generation >= generation || claims.Count >= members.Quorum)
+            {
+                break;
+            }
+        }
+        return registry;
+    }
+
+    private ClientRegistry Merge(IReadOnlyList<Claims> claims)
+    {
+        IEnumerable<int> principals = claims.SelectMany(one => one.Pages.Values).SelectMany(page => page.Records)
+            .Concat(members.Registry.Records).Select(record => record.Principal).Distinct();
+        return ClientRegistry.Of(principals.Select(principal => Choose(principal, claims)).OfType<Registration>());
+    }
+
+    /// <summary>A known record stays unless a quorum is behind it, as after a power failure that undid it.</summary>
+    private Registration? Choose(int principal, IReadOnlyList<Claims> claims)
+    {
+        Registration?[] said = [.. claims.Where(one => one.Covers(RegistryPage.IndexOf(principal)))
+            .Select(one => one.Of(principal))];
+        Registration? agreed = said.OfType<Registration>()
+            .Where(record => said.Count(record.Equals) >= members.WeakQuorum).MaxBy(record => record.Order);
+        return members.Registry.Find(principal) is { } known && known.IsLaterThan(agreed)
+            && said.Count(known.IsLaterThan) < members.Quorum ? known : agreed;
+    }
+
+    private async Task<Claims> AskAllAsync(ReplicaInfo replica)
+    {
+        Claims first = await AskAsync(replica, 0).ConfigureAwait(false);
+        if (!first.Pages.TryGetValue(0, out RegistryPage? page))
+        {
+            return first;
+        }
+        Claims[] others = await Task.WhenAll(Enumerable.Range(1, RegistryPage.Count - 1).Where(page.IsFilled)
+            .Select(index => AskAsync(replica, index))).ConfigureAwait(false);
+        return first with { Pages = first.Pages.Concat(others.SelectMany(one => one.Pages)).ToDictionary() };
+    }
+
+    private async Task<Claims> AskAsync(ReplicaInfo replica, int index)
+    {
+        var wanted = new WantedChange(Number: RegistryPage.NumberOf(index));
+        byte[] signed = await exchange.AskAsync(replica, wanted, timeout).ConfigureAwait(false) ?? [];
+        var claims = new Claims([], HasRegistry: signed.Length > 0);
+        if (RegistryPage.TryRead(signed) is { } page && page.Index == index && PublicKeys.Verify(replica.PublicKey.Span,
+            RegistryPage.Statement(signed.AsSpan(..^RegistryPage.SignatureBytes)),
+            signed.AsSpan(^RegistryPage.SignatureBytes)))
+        {
+            claims.Pages[index] = page;
+        }
+        return claims;
+    }
+}
