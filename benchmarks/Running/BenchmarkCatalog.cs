@@ -90,7 +90,7 @@ internal static class BenchmarkCatalog
                 settings with { Systems = [SystemNames.Bfs, SystemNames.Local] }, results)]),
         new("snapshots", "What taking, reading, deleting and restoring snapshots costs; takes about five minutes",
             BenchmarkOptions.None, SnapshotBenchmark.Parts),
-        new("clients", "What confinement, quotas, idle mounts and departed clients cost; takes ten minutes",
+        new("clients", "What confinement, quotas, idle mounts and many members cost; takes half an hour",
             BenchmarkOptions.None, [ClientsBenchmark.Run]) { PartNames = ClientsBenchmark.PartNames },
         new("scale", "Rebuild, recovery, cold reads, fsck and large directories at two sizes, and a sizing table; "
             + "needs 49 GiB of disk, coded 25", BenchmarkOptions.Megabytes | BenchmarkOptions.DriveSizes,

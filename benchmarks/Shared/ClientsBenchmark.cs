@@ -8,15 +8,15 @@ namespace BfsBench;
 /// <summary>Measures what a client's terms, idle mounts and departed clients cost.</summary>
 internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results results)
 {
-    private const string Terms = "terms", Idle = "idle", History = "history", Limited = "limited";
+    private const string Terms = "terms", Idle = "idle", History = "history", Full = "full", Limited = "limited";
     private const uint User = 1000;
 
     /// <summary>Until then a mount renews its lease, as if it were in use.</summary>
-    private static readonly TimeSpan s_idleTime = TimeSpan.FromSeconds(31);
+    internal static TimeSpan IdleTime { get; } = TimeSpan.FromSeconds(31);
 
     private readonly PostMarkSize _size = new(settings.Quick ? 0.01 : 0.05);
 
-    public static IReadOnlyList<string> PartNames { get; } = [Terms, Idle, History];
+    public static IReadOnlyList<string> PartNames { get; } = [Terms, Idle, History, Full];
 
     private int Rounds => settings.Runs ?? (settings.Quick ? 1 : 5);
 
@@ -28,7 +28,8 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
         {
             throw new BenchException(obstacle);
         }
-        Action[] parts = [benchmark.CompareTerms, benchmark.AddIdleMounts, benchmark.LengthenHistory];
+        Action[] parts = [benchmark.CompareTerms, benchmark.AddIdleMounts, benchmark.LengthenHistory,
+            new FullCluster(settings, results).Run];
         (string Name, Action Run)[] wanted = [.. PartNames.Zip(parts).Where(part => settings.Includes(part.First))];
         Output.WithProgress("clients", wanted.Length, onDone => Array.ForEach(wanted, part =>
         {
@@ -80,14 +81,14 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
         {
             crowded.AddMount(i);
         }
-        Thread.Sleep(s_idleTime);
-        MeasureReplica(crowded, $"{count}-idle");
-        MeasureReplica(calm, "1-idle");
+        Thread.Sleep(IdleTime);
+        MeasureReplica(results, crowded, $"{count}-idle");
+        MeasureReplica(results, calm, "1-idle");
         TakeTurns([($"{count}-idle", busy), ("1-idle", other)]);
         results.Keep();
     }
 
-    private void MeasureReplica(BfsDrive drive, string company)
+    internal static void MeasureReplica(Results results, BfsDrive drive, string company)
     {
         int pid = ProcessLock.HolderOf(new ClusterDirectory(drive.Home).PidFile(new ReplicaId(1)))!.Value;
         TimeSpan period = TimeSpan.FromSeconds(15);
@@ -117,7 +118,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
         }
     }
 
-    /// <summary>Times a command that only reads the members, after clients have joined and left.</summary>
+    /// <summary>Times a command that only reads the members, after an administrator has added and revoked clients.</summary>
     private void LengthenHistory()
     {
         using var scratch = new Scratch("history");

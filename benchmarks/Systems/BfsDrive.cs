@@ -113,6 +113,9 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         Bfs("cluster", "start");
     });
 
+    /// <summary>A new directory that is removed with the drive.</summary>
+    public string MakeScratch(string directory) => _scratch!.Make(directory);
+
     public Func<int, string> AddMount => index =>
     {
         string mountPoint = _scratch!.Make($"drive{index}");
