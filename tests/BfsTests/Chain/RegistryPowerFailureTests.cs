@@ -29,6 +29,27 @@ public sealed class RegistryPowerFailureTests : IDisposable
         Assert.True(Members.Clients[Founder].IsRevoked);
     }
 
+    [Fact]
+    public void The_changes_after_the_revocation_of_a_guest_are_repeated()
+    {
+        Register(Joiner);
+        Revoke(Index);
+        Revoke(Founder);
+        FailPower();
+        Assert.Equal(-1, _cluster.Add(Founder));
+    }
+
+    [Fact]
+    public void An_undone_revocation_of_a_guest_does_not_revoke_the_next_one()
+    {
+        Register(Joiner);
+        Revoke(Index);
+        FailPower();
+        Register(Eve);
+        _cluster.Pass(2_000_000);
+        Assert.True(Members.Clients[Index].Exists);
+    }
+
     private void Make(MemberChange draft)
     {
         _cluster.Changes.Add(_cluster.SignNext(draft));

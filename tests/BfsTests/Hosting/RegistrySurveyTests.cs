@@ -242,6 +242,83 @@ public sealed class RegistrySurveyTests : IDisposable
         }
     }
 
+    [Fact]
+    public async Task The_file_of_a_record_that_a_quorum_lacks_is_removed()
+    {
+        Registration own = OwnGuest(Near);
+        RegistryFiles.Install(_directory, With(own, SiblingOf(own, Far)));
+        AllHave(own);
+        Assert.Equal([own], (await FollowAsync()).Registry.Records);
+        Assert.Equal([Near], UsablePlaces());
+    }
+
+    [Fact]
+    public async Task The_file_of_an_undone_record_gives_way_to_another_key_of_its_generation()
+    {
+        RegistryFiles.Install(_directory, With(OwnGuest(Near)));
+        AllHave(Guest(Near, Eve));
+        Assert.Equal([Guest(Near, Eve)], (await FollowAsync()).Registry.Records);
+        Assert.Empty(UsablePlaces());
+    }
+
+    [Fact]
+    public void An_ephemeral_client_of_the_chain_stores_that_a_sibling_has_taken_its_place()
+    {
+        ClusterConfig added = _members.Make(new MemberChange
+        {
+            Number = 0,
+            Principal = Near,
+            Name = "laptop",
+            PublicKey = OwnGuest(Near).PublicKey,
+            SilenceSeconds = 60,
+        }, Ann);
+        ClusterConfig surveyed = added.With(ClientRegistry.Of(
+            [Registration.Sibling(PlaceOf(Near) with { IsRevoked = true }, PlaceOf(Founder))]));
+        Assert.Empty(ClientKeyFiles.Usable(_directory, surveyed));
+
+        RegistryFiles.Update(_directory, surveyed);
+        Assert.Empty(ClientKeyFiles.Usable(_directory, added.With(RegistryFiles.Read(_directory, added))));
+    }
+
+    [Fact]
+    public void An_installation_never_replaces_a_later_record()
+    {
+        Registration own = OwnGuest(Near);
+        RegistryFiles.Update(_directory, With(own with { HasLapsed = true }));
+        RegistryFiles.Install(_directory, With(own));
+        Assert.Empty(UsablePlaces());
+    }
+
+    [Fact]
+    public async Task A_damaged_generation_in_a_file_is_repaired()
+    {
+        Registration own = OwnGuest(Near);
+        RegistryFiles.Install(_directory, With(own));
+        string path = Path.Combine(Folder, $"{Near}");
+        byte[] bytes = File.ReadAllBytes(path);
+        bytes[Digest.SizeBytes + sizeof(int)] ^= 0x10;
+        File.WriteAllBytes(path, bytes);
+        AllHave(own);
+        await FollowAsync();
+        Assert.Equal([own], Stored().Registry.Records);
+    }
+
+    [Fact]
+    public async Task Silent_replicas_leave_the_survey_incomplete()
+    {
+        Array.ForEach(_replicas, replica => replica.IsSilent = true);
+        var survey = new RegistrySurvey(new MemberExchange(_members), _members, TimeSpan.FromMilliseconds(20));
+        Assert.True((await survey.AskAllAsync(_members.Replicas)).IsIncomplete);
+    }
+
+    [Fact]
+    public async Task A_liar_among_two_answers_hides_no_record_unnoticed()
+    {
+        _replicas[1].Has(Guest(Far));
+        ClientRegistry found = await NewSurvey(_members).AskAllAsync(_members.Replicas.Take(2));
+        Assert.True(found.IsIncomplete || found.Find(Far) is not null);
+    }
+
     private static Registration Uses(int count) =>
         new(ClientPlaces.FirstStandingId, 0) { Invitation = 1, Uses = count };
 
@@ -299,6 +376,7 @@ public sealed class RegistrySurveyTests : IDisposable
         public ReplicaInfo Info { get; }
         public NumberedKey Signer { get; set; }
         public MemberChange? Last { get; set; }
+        public bool IsSilent { get; set; }
 
         /// <summary>Changes each page before it is signed.</summary>
         public Func<RegistryPage, RegistryPage> Alter { get; set; } = page => page;
@@ -324,7 +402,7 @@ public sealed class RegistrySurveyTests : IDisposable
                 {
                     EndPoint source = new IPEndPoint(IPAddress.Any, 0);
                     Span<byte> message = buffer.AsSpan(0, _socket.ReceiveFrom(buffer, ref source));
-                    if (MemberQuery.TryParse(message, out _))
+                    if (!IsSilent && MemberQuery.TryParse(message, out _))
                     {
                         _socket.SendTo(AnswerTo(message), source);
                     }
