@@ -118,6 +118,9 @@ internal sealed record WaitExplainer(ClusterConfig Members, ClientId Self)
             return "another mount";
         }
         string? host = Sessions?.Clients.FirstOrDefault(session => session.Client == id)?.Host;
-        return $"client {id.Value} ({Members.FindClient(id)?.Name}{(host is null ? "" : $" on {host}")})";
+        // A mount does not know the clients that have registered on other machines.
+        string? name = Members.FindClient(id) is { Exists: true } known ? known.Name : null;
+        string details = $"{name}{(host is null ? "" : $" on {host}")}".TrimStart();
+        return details.Length == 0 ? $"client {id.Value}" : $"client {id.Value} ({details})";
     }
 }

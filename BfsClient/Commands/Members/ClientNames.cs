@@ -27,6 +27,8 @@ internal static class ClientNames
             _ when named is [.., var revoked] => throw Refusal($"client {revoked.Id.Value} {name} has been revoked"),
             _ when members.Invitations.Any(open => AreSame(open.Name, text)) =>
                 throw Refusal($"{name} is invited, and has not joined yet"),
+            _ when members.Registry.IsIncomplete =>
+                throw new CommandException($"too few replicas answer to find a client {name}: see bfs status"),
             _ => throw Refusal($"there is no client {name}"),
         };
     }

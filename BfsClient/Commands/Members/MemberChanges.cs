@@ -226,7 +226,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
             if (lost.Length > 0)
             {
                 Output.Warn("warning: a power failure has undone these changes, and the first has expired since, or "
-                    + "its client is another. Invite that machine again, and repeat the others:"
+                    + "its place is taken. Invite that machine again, and repeat the others:"
                     + string.Concat(lost.Select((change, i) =>
                         $"\n  {ChangeText.Summary(members.Then(lost[..i]), change)}")));
             }

@@ -181,9 +181,8 @@ internal static class MountCommand
                         + "and TCP"
                     : $"start them: bfs cluster start --cluster {plan.Directory.Path}"));
         }
-        if (!config.Registry.IsEmpty || config.Clients.Any(client => client is { Exists: true, SilenceSeconds: > 0 }))
+        if (RegistryFiles.MayBeOutdated(plan.Directory, config))
         {
-            // This machine may have lost a place, and its mounts do not follow the registry.
             config = CurrentMembers.Fetch(plan.Directory, config);
         }
         PendingKeys.Settle(plan.Directory, config);

@@ -40,6 +40,10 @@ public sealed class ServiceClient : IAsyncDisposable
         var cluster = new ClusterDirectory(directory);
         ClusterConfig config = ClusterFile.Read(cluster.ClusterFile);
         config = await AwaitQuorumAsync(cluster, config, cancellation).ConfigureAwait(false);
+        if (RegistryFiles.MayBeOutdated(cluster, config))
+        {
+            config = await MembershipClient.FollowAsync(cluster, config).ConfigureAwait(false);
+        }
         ClientIdentity identity = ClientIdentity.Take(cluster, config);
         try
         {

@@ -51,9 +51,11 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
                 break;
             }
         }
+        ClientRegistry known = Members.Registry;
         // Builds that do not sign would not answer.
         Members = Members.With(await new RegistrySurvey(_exchange, Members, timeout)
             .AskAllAsync(_vouched.Where(s => s.IsSigned).Select(s => s.Replica)).ConfigureAwait(false));
+        RegistryFiles.RemoveUndone(directory, Members, known);
         RegistryFiles.Update(directory, Members);
     }
 

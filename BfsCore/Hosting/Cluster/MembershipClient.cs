@@ -132,7 +132,7 @@ public static class MembershipClient
         }
     }
 
-    /// <summary>Ends the wait for a change of a place that a client has taken or lost by itself meanwhile.</summary>
+    /// <summary>Ends the wait for a change of a place that a client has taken by itself meanwhile.</summary>
     private static async Task RequireSameHolderAsync(ClusterDirectory directory, ClusterConfig config,
         MemberChange change)
     {
@@ -141,7 +141,7 @@ public static class MembershipClient
         // The chain is asked last: the registry may already show what followed this change.
         await survey.AskAsync().ConfigureAwait(false);
         if (survey.IsNext(change) && survey.Members.LastNumber < change.Number
-            && change.FirstProblem(survey.Members) is { } problem)
+            && ChangeRules.ProblemOfSigned(change, survey.Members) is { } problem)
         {
             throw MembershipException.For(new Refusal(RefusalReason.Invalid,
                 $"nothing was changed: by now, {problem}. Run the command again if it is still needed"));

@@ -7,9 +7,12 @@ namespace BfsCore.Hosting;
 /// <param name="timeout">How long each query waits for its answer.</param>
 internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig members, TimeSpan timeout)
 {
+    /// <summary>Each query takes a socket.</summary>
+    private const int MaxQueries = 33;
+
     /// <param name="Pages">Those that have come, by index.</param>
-    /// <param name="HasRegistry">False for an earlier build, and for a replica that is silent.</param>
-    private sealed record Claims(Dictionary<int, RegistryPage> Pages, bool HasRegistry)
+    /// <param name="IsEarlier">It answers as the builds without a registry do.</param>
+    private sealed record Claims(Dictionary<int, RegistryPage> Pages, bool IsEarlier)
     {
         public bool Covers(int index) => Pages.ContainsKey(index)
             || (Pages.Count > 0 && Pages.Values.All(page => !page.IsFilled(index)));
@@ -22,10 +25,8 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
     public async Task<ClientRegistry> AskAllAsync(IEnumerable<ReplicaInfo> replicas)
     {
         Claims[] claims = await Task.WhenAll(replicas.Select(AskAllAsync)).ConfigureAwait(false);
-        bool isComplete = Enumerable.Range(0, RegistryPage.Count)
-            .All(index => claims.Count(one => one.Covers(index)) >= members.WeakQuorum);
         ClientRegistry registry = Merge(claims);
-        return isComplete || claims.Count(one => one.HasRegistry) < members.WeakQuorum
+        return claims.Length == 0 || Enumerable.Range(0, RegistryPage.Count).All(index => IsSettled(index, claims))
             ? registry : registry.AsIncomplete();
     }
 
@@ -46,6 +47,15 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
             }
         }
         return registry;
+    }
+
+    /// <summary>Whether a quorum has answered for a page, or f+1 replicas alike.</summary>
+    private bool IsSettled(int index, Claims[] claims)
+    {
+        IReadOnlyList<Registration>[] said = [.. claims.Where(one => one.IsEarlier || one.Covers(index))
+            .Select(one => one.Pages.GetValueOrDefault(index)?.Records ?? [])];
+        return said.Length >= members.Quorum
+            || (said.Length >= members.WeakQuorum && said.All(records => records.SequenceEqual(said[0])));
     }
 
     private ClientRegistry Merge(IReadOnlyList<Claims> claims)
@@ -73,16 +83,26 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
         {
             return first;
         }
-        Claims[] others = await Task.WhenAll(Enumerable.Range(1, RegistryPage.Count - 1).Where(page.IsFilled)
-            .Select(index => AskAsync(replica, index))).ConfigureAwait(false);
-        return first with { Pages = first.Pages.Concat(others.SelectMany(one => one.Pages)).ToDictionary() };
+        foreach (int[] indices in Enumerable.Range(1, RegistryPage.Count - 1).Where(page.IsFilled).Chunk(MaxQueries))
+        {
+            Claims[] more = await Task.WhenAll(indices.Select(index => AskAsync(replica, index))).ConfigureAwait(false);
+            foreach ((int index, RegistryPage next) in more.SelectMany(one => one.Pages))
+            {
+                first.Pages[index] = next;
+            }
+            if (more.All(one => one.Pages.Count == 0))
+            {
+                break;
+            }
+        }
+        return first;
     }
 
     private async Task<Claims> AskAsync(ReplicaInfo replica, int index)
     {
         var wanted = new WantedChange(Number: RegistryPage.NumberOf(index));
-        byte[] signed = await exchange.AskAsync(replica, wanted, timeout).ConfigureAwait(false) ?? [];
-        var claims = new Claims([], HasRegistry: signed.Length > 0);
+        byte[]? signed = await exchange.AskAsync(replica, wanted, timeout).ConfigureAwait(false);
+        var claims = new Claims([], IsEarlier: signed is []);
         if (RegistryPage.TryRead(signed) is { } page && page.Index == index && PublicKeys.Verify(replica.PublicKey.Span,
             RegistryPage.Statement(signed.AsSpan(..^RegistryPage.SignatureBytes)),
             signed.AsSpan(^RegistryPage.SignatureBytes)))

@@ -15,7 +15,7 @@ internal static class UndoneChanges
     /// <summary>Follows the chain as <see cref="MembershipClient.RefreshAsync"/> does, and restores it.</summary>
     /// <returns>
     /// The members that the next change must follow, and what cannot be restored: an expired acceptance, or a change
-    /// of a place whose holder is another by now, and the changes after it. Their files stay until another change takes
+    /// of a place that another has taken since, and the changes after it. Their files stay until another change takes
     /// their place.
     /// </returns>
     /// <exception cref="MembershipException">Too few replicas answer.</exception>
@@ -44,7 +44,7 @@ internal static class UndoneChanges
             return (members, []);
         }
         ClusterConfig before = members.After(members.Changes.Where(c => c.Number < lost.Number));
-        return lost.FirstProblem(before) is not null
+        return ChangeRules.ProblemOfSigned(lost, before) is not null
             || lost.IsTooLateAt((await ClusterClock.AskAsync(members).ConfigureAwait(false)).NowNanos)
             ? (before, [.. members.Changes.Where(c => c.Number >= lost.Number)]) : (members, []);
     }

@@ -280,7 +280,8 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
     internal void Replace(ClientInfo was, ClientInfo now)
     {
         ulong stored = store.LoadCounter(now.Id.Value);
-        if (was.Generation == now.Generation || (stored != 0 && !ClientCounters.IsFrom(stored, now.Generation)))
+        bool isOtherKey = was.Generation == now.Generation && !was.PublicKey.IsEmpty && !now.PublicKey.IsEmpty;
+        if (isOtherKey || (stored != 0 && !ClientCounters.IsFrom(stored, now.Generation)))
         {
             store.SaveCounter(now.Id.Value, 0);
         }

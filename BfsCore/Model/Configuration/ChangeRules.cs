@@ -21,17 +21,26 @@ internal static class ChangeRules
     /// <summary>A hyphen and a client's number.</summary>
     private const int NameSuffixBytes = 5;
 
-    /// <param name="members">With their registry.</param>
+    /// <summary>Of a new change, which must fit the present holder of its place exactly.</summary>
     public static string? FirstProblem(MemberChange change, ClusterConfig members) =>
-        ProblemInChain(change, members) ?? (IsOfOneClient(change) ? OfHolder(change, members) : null);
+        OfContent(change, members) ?? (IsOfOneClient(change) ? OfHolder(change, members) : null);
 
     /// <summary>
-    /// Whether a change that was executed counts for a party without the registry. It takes a later generation on
-    /// trust, since clients may have come and gone.
+    /// Of a change that was signed. The registry may be behind it: a party may not know the registry, and a power
+    /// failure may undo it. So a change may skip generations, and no record keeps a revocation from executing.
     /// </summary>
-    public static bool Follows(MemberChange change, ClusterConfig chain) => ProblemInChain(change, chain) is null
-        && (!IsOfOneClient(change) || OfHolder(change, chain) is null
-            || change.Generation > chain.FindClient(new ClientId(change.Principal))!.Generation);
+    public static string? ProblemOfSigned(MemberChange change, ClusterConfig members)
+    {
+        string? problem = OfContent(change, members);
+        if (problem is not null || !IsOfOneClient(change))
+        {
+            return problem;
+        }
+        ClusterConfig known = change.Revokes ? members.With(ClientRegistry.Empty) : members;
+        ClientInfo place = known.FindClient(new ClientId(change.Principal))!;
+        bool mayHaveLeft = !place.Exists || place.IsRegistered || place.SilenceSeconds > 0;
+        return mayHaveLeft && change.Generation > place.Generation ? null : OfHolder(change, known);
+    }
 
     /// <summary>Whether all keys that it brings are on the curve. Slow, so only checked before execution.</summary>
     public static bool HasValidKeys(MemberChange change) => !change.IsExtended
@@ -41,7 +50,7 @@ internal static class ChangeRules
     private static bool IsOfOneClient(MemberChange change) => change.Principal >= Limits.FirstClientId
         && change is { Kind: ChangeKind.Member or ChangeKind.Acceptance or ChangeKind.Invitation, Uses: 0 };
 
-    private static string? ProblemInChain(MemberChange change, ClusterConfig members) => change.Kind switch
+    private static string? OfContent(MemberChange change, ClusterConfig members) => change.Kind switch
     {
         ChangeKind.Settings => change.Settings.Count == 0 ? "it names no setting"
             : TunableSettings.Problem(members, change.Settings),

@@ -95,7 +95,7 @@ public sealed partial record ClusterConfig
         ClusterConfig config = this with { Replicas = replicas, Clients = clients, OfChain = null, Before = Founding };
         foreach (MemberChange change in changes)
         {
-            if (!ChangeRules.Follows(change, config))
+            if (ChangeRules.ProblemOfSigned(change, config) is not null)
             {
                 continue;
             }

@@ -26,12 +26,18 @@ internal enum RefusalReason
     NeedsVersion,
 }
 
-/// <summary>Why a change cannot be the next one. Replicas and commands decide by the same rules.</summary>
+/// <summary>Why a change cannot be the next one.</summary>
 internal sealed record Refusal(RefusalReason Reason, string Message)
 {
     /// <summary>Signatures are checked last: they cost most.</summary>
     public static Refusal? Of(MemberChange change, ClusterConfig members, long nowNanos) =>
-        OfPosition(change, members, nowNanos) ?? OfContent(change, members) ?? OfSignatures(change, members);
+        OfPosition(change, members, nowNanos) ?? OfContent(change, members, change.FirstProblem(members))
+        ?? OfSignatures(change, members);
+
+    /// <summary>The same for a replica, apart from expiry: see <see cref="ChangeRules.ProblemOfSigned"/>.</summary>
+    public static Refusal? OfSigned(MemberChange change, ClusterConfig members) =>
+        OfPosition(change, members, nowNanos: long.MinValue)
+        ?? OfContent(change, members, ChangeRules.ProblemOfSigned(change, members)) ?? OfSignatures(change, members);
 
     private static Refusal? OfPosition(MemberChange change, ClusterConfig members, long nowNanos)
     {
@@ -70,9 +76,9 @@ internal sealed record Refusal(RefusalReason Reason, string Message)
             : "somebody else changed the cluster after this change was proposed: make it again");
     }
 
-    private static Refusal? OfContent(MemberChange change, ClusterConfig members)
+    private static Refusal? OfContent(MemberChange change, ClusterConfig members, string? problem)
     {
-        if (change.FirstProblem(members) is { } problem)
+        if (problem is not null)
         {
             return new(RefusalReason.Invalid, problem);
         }

@@ -48,6 +48,8 @@ internal sealed class Lapses(ReplicaCore core, StateMachine machine, Members mem
         return machine.IsReady ? machine.TryRead(_ => Search()) : null;
     }
 
+    public void SearchAgain() => _checkedMicros = core.NowMicros - CheckMicros;
+
     private ClientInfo? Search()
     {
         ClientInfo[] ephemeral = [.. members.InForce.Clients.Where(c => c is { Exists: true, SilenceSeconds: > 0 })];

@@ -28,7 +28,8 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
-    public bool IsProposing => _proposed is not null;
+    /// <summary>Whether a command's change, or one that was undone, is to be ordered.</summary>
+    public bool HasWork => _proposed is not null || FindUndone() is not null;
 
     /// <summary>For a rescue without the cluster file, which has no keys: decides which changes execute.</summary>
     public Predicate<MemberChange>? AcceptsInstead { get; set; }
@@ -278,14 +279,13 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
 
     private bool IsNext(MemberChange change) =>
         machine.IsReady && machine.Replies.Members is var state && change.Number == state.Number + 1
-        && change.Previous == state.Digest && change.FirstProblem(members.InForce) is null
+        && change.Previous == state.Digest && ChangeRules.ProblemOfSigned(change, members.InForce) is null
         && machine.Replies.Version >= change.NeededVersion;
 
     /// <summary>By this replica's estimate of the time at which it would execute.</summary>
     private bool HasExpired(MemberChange change) => change.IsTooLateAt(machine.ClockAt(core.Clock.Now.WallNanos));
 
-    private bool IsAuthorized(MemberChange change) =>
-        change.RefusalIn(members.InForce, nowNanos: long.MinValue) is null;
+    private bool IsAuthorized(MemberChange change) => Refusal.OfSigned(change, members.InForce) is null;
 
     private MemberChange? ReadNext(in Request request) =>
         MemberChange.TryParse(ChangeIn(request.Operation), out MemberChange change)

@@ -50,23 +50,23 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
     /// <returns>A request to submit, or null.</returns>
     public byte[]? Tick()
     {
+        if (_proposed is { } due && core.NowMicros >= DeadlineMicros
+            && !(requests.MayWrite && IsPossible(due) && IsTimely(due)))
+        {
+            (_proposed, DeadlineMicros) = (null, long.MaxValue);
+        }
         if (_proposed is null && core.View.IsActive && requests.MayWrite && _lapses.FindDue() is { } silent)
         {
             Propose(RegistrationRequest.Sign(Registration.Lapse(silent), members.InForce));
         }
-        if (core.NowMicros < DeadlineMicros)
+        if (_proposed is not { } request || core.NowMicros < DeadlineMicros)
         {
             return null;
         }
         DeadlineMicros = core.NowMicros + RetryMicros;
-        if (_proposed is not { } request || !requests.MayWrite || !IsPossible(request) || !IsTimely(request))
+        if (changes.HasWork)
         {
-            (_proposed, DeadlineMicros) = (null, long.MaxValue);
-            return null;
-        }
-        if (changes.IsProposing)
-        {
-            // A replica has one request at a time, and clients must not displace the administrators'.
+            // A replica has one request at a time, and clients must displace no change of the administrators.
             return null;
         }
         if (machine.Replies.Compare(core.RequesterOf(core.Id), 0, 0, _request.Counter) <= 0)
@@ -117,6 +117,12 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
         }
         // A client that has left may have cached results.
         leases.EverythingChanges();
+        if (_proposed is not null && !IsPossible(_proposed))
+        {
+            // More clients may be due to lapse.
+            DeadlineMicros = core.NowMicros;
+            _lapses.SearchAgain();
+        }
     }
 
     private void Propose(RegistrationRequest request) =>

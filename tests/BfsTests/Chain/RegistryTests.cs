@@ -119,6 +119,19 @@ public sealed class RegistryTests : IDisposable
     }
 
     [Fact]
+    public void A_revocation_that_comes_after_the_lapse_executes_and_spares_the_next_guest()
+    {
+        _cluster.Send(Request(1));
+        MemberChange revocation = _cluster.SignNext(ChangeOf.Revocation(Members, new ClientId(Place)));
+        AwaitLapse();
+        _cluster.Send(Request(2));
+        _cluster.Send(revocation);
+
+        Assert.Equal(revocation.Digest, Members.LastDigest);
+        AssertHolder(2);
+    }
+
+    [Fact]
     public void An_invitation_that_has_expired_admits_nobody()
     {
         Make(Invitation(ClientPlaces.FirstStandingId, expiresNanos: _cluster.Cluster.Now.WallNanos + 2_000_000_000) with
