@@ -118,7 +118,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
         }
     }
 
-    /// <summary>Times a command that only reads the members, after an administrator has added and revoked clients.</summary>
+    /// <summary>Times a command that only reads the members, after clients were added and revoked.</summary>
     private void LengthenHistory()
     {
         using var scratch = new Scratch("history");

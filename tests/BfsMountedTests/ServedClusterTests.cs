@@ -62,6 +62,8 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
         ClusterFixture.WaitFor(() => served.Get("metrics")
             .Contains($"bfs_mount_up{{mountpoint=\"{dead}\"}} 0\n", StringComparison.Ordinal));
         Assert.Contains($"the relay of {dead} has died", served.Get("health"), StringComparison.Ordinal);
+        string link = Directory.CreateSymbolicLink(served.Cluster.PathOf("link"), served.Cluster.Home).FullName;
+        Assert.Contains(new LocalMount(dead, IsAlive: false), LocalMount.All(new(link), served.Cluster.Config)!);
 
         served.Cluster.Bfs("unmount", dead);
         Assert.Equal([new LocalMount(served.Drive, IsAlive: true)], Mounts());

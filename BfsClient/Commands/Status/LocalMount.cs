@@ -50,8 +50,9 @@ internal sealed record LocalMount(string MountPoint, bool IsAlive)
         RunningRelay[] relays =
             [.. RunningRelay.All(directory, config).Where(relay => !LinuxProcess.IsZombie(relay.Pid))];
         // A relay that has unmounted and ended meanwhile has not died.
-        LocalMount[] mounts =
-            Match(before.Intersect(MountTable.All()), RelayProcess.SourcePrefix + directory.Path, relays);
+        LocalMount[] mounts = Match(
+            before.Intersect(MountTable.All()).Select(entry => entry with { Source = WithoutLinks(entry.Source) }),
+            WithoutLinks(RelayProcess.SourcePrefix + directory.Path), relays);
         if (mounts.Any(mount => !mount.IsAlive))
         {
             // Throws if the relays' locks only seem to be absent, because their directory is closed to this user.
@@ -59,4 +60,10 @@ internal sealed record LocalMount(string MountPoint, bool IsAlive)
         }
         return mounts;
     }
+
+    /// <summary>A mount and a command may name one cluster directory through different symbolic links.</summary>
+    private static string WithoutLinks(string source) =>
+        source.StartsWith(RelayProcess.SourcePrefix + "/", StringComparison.Ordinal)
+        && source != RelayProcess.SourcePrefix + "/"
+            ? RelayProcess.SourcePrefix + MountPoints.Resolve(source[RelayProcess.SourcePrefix.Length..]) : source;
 }

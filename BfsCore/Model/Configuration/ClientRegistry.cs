@@ -91,11 +91,8 @@ internal sealed class ClientRegistry
         if (owner?.Generation != record.OwnerGeneration || owner.PublicKey.IsEmpty
             || Find(record.Owner)?.Generation > record.OwnerGeneration)
         {
-            owner = new ClientInfo(default, "", default, RootSquash: true, [])
-            {
-                IsRevoked = true,
-                LeftAt = long.MaxValue,
-            };
+            // It left some time ago.
+            owner = new ClientInfo(default, "", default, RootSquash: true, []) { IsRevoked = true, LeftAt = 1 };
         }
         return owner with
         {

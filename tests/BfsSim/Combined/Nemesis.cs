@@ -419,7 +419,8 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         }
         world.Note($"{client.Id} is to be revoked");
         world.Promises.RevocationProposed(client.Id);
-        Change(ChangeOf.Revocation(world.Admin.Members, client.Id), () => world.Promises.RevocationConfirmed(client.Id));
+        Change(ChangeOf.Revocation(world.Admin.Members, client.Id),
+            () => world.Promises.RevocationConfirmed(client.Id));
         return true;
     }
 

@@ -5,7 +5,7 @@ namespace BfsSoak.Faults;
 
 /// <summary>
 /// Confined clients come and go by one invitation. Each must see its directory alone, with what the last one has
-/// written there, and must reuse that one's place.
+/// written there, and must reuse that one's place. The second mounts twice with its key.
 /// </summary>
 internal sealed class Visits(Run run, Cluster cluster, Clients clients)
 {
@@ -44,11 +44,23 @@ internal sealed class Visits(Run run, Cluster cluster, Clients clients)
         Directory.CreateDirectory(client.MountPoint);
         machine.Insist("mount", client.MountPoint);
         Command.Must("bash", "-euc", Work, client.MountPoint, machine.Name, expected);
+        if (expected.Length > 0)
+        {
+            ReadThroughSibling(client);
+        }
         machine.Insist("unmount", client.MountPoint);
         // A command that timed out may have taken effect.
         run.Retry($"bfs client revoke {client.Id}", () =>
             cluster.Administration.Try("client revoke", $"{client.Id}") is { Failed: true } failed
                 && !failed.Output.Contains("has been revoked", StringComparison.Ordinal) ? failed.Output : null);
         return (client.Id, machine.Name);
+    }
+
+    private static void ReadThroughSibling(Client client)
+    {
+        string second = Directory.CreateDirectory(client.MountPoint + "-second").FullName;
+        client.Machine.Insist("mount", second);
+        Command.Must("bash", "-euc", "[ \"$(cat \"$0\"/*)\" = \"$1\" ]", second, client.Machine.Name);
+        client.Machine.Insist("unmount", second);
     }
 }

@@ -19,7 +19,7 @@ internal sealed class ReplicaThreads : IAsyncDisposable
     {
         Home = new ClusterDirectory(home);
         ClusterConfig config = ClusterFounder.Create(Home,
-            new ClusterPlan { BasePort = _ports.First, Clients = 1, SpareClients = 1, ServiceStateBytes = 4 << 20 });
+            new ClusterPlan { BasePort = _ports.First, Clients = 1, SpareClients = 2, ServiceStateBytes = 4 << 20 });
         ClusterFile.Write(Home.ClusterFile, config with { CheckpointPeriod = checkpointPeriod, Data = data });
     }
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Commands;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
@@ -12,7 +13,7 @@ using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;
 
-/// <summary>A survivor that has grown and taken snapshots, both in its image and in its log.</summary>
+/// <summary>A survivor that has grown and taken snapshots, both in its image and in its log. A sibling writes last.</summary>
 public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
     : IClassFixture<SignedChangeTests.Cluster>, IDisposable
 {
@@ -142,7 +143,11 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
             Bfs(replicas, "snapshot delete deleted");
             Assert.Equal(Errno.Ok, files.CreateSnapshot("new").Status);
             files.Write(small, 0, "new"u8.ToArray());
-            files.NewFile(FileHandle.Root, "end");
+            await using (ServiceClient sibling = await ConnectSiblingAsync(replicas.Home))
+            {
+                using TestVolume siblings = ReplicaThreads.FilesOf(sibling);
+                siblings.NewFile(FileHandle.Root, "end");
+            }
 
             replicas.CopySurvivor("end", Survivor);
             (long last, string other) = (Rescued.Check(Survivor).Seq!.Value.Value, replicas.Home.Replica(new(0)));
@@ -154,6 +159,14 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
         {
             _directory.Dispose();
             return default;
+        }
+
+        /// <summary>Its requests execute only after its registration.</summary>
+        private static async Task<ServiceClient> ConnectSiblingAsync(ClusterDirectory home)
+        {
+            File.Delete(home.ClientKey(new ClientId(Limits.FirstClientId + 1)));
+            new FurtherPlace(home).Add(inUse: 1);
+            return await ServiceClient.ConnectAsync(home.Path);
         }
 
         /// <summary>Each resize, here and in the log, adds a level to the partition tree.</summary>
