@@ -19,7 +19,13 @@ internal static class ClientKeyFiles
     {
         ClientId[] former = [.. config.Clients.Where(place => place.IsRevoked || place.Generation > 0)
             .Select(place => place.Id).Where(id => File.Exists(directory.ClientKey(id)))];
-        return former.Length > 0 && Usable(directory, config).Length == 0 ? RevocationOf(former) : null;
+        if (former.Length == 0 || Usable(directory, config).Length > 0)
+        {
+            return null;
+        }
+        return former is [var only] && config.Registry.Find(only.Value) is { HasLapsed: true }
+            ? $"client {only.Value} has been revoked after its silence, so its key no longer works"
+            : RevocationOf(former);
     }
 
     public static string RevocationOf(params ClientId[] revoked) => revoked is [var only]

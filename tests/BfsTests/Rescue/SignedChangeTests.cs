@@ -13,7 +13,7 @@ using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;
 
-/// <summary>A survivor that has grown and taken snapshots, both in its image and in its log. A sibling writes last.</summary>
+/// <summary>A survivor that has grown and taken snapshots, in its image and in its log. A sibling is last.</summary>
 public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
     : IClassFixture<SignedChangeTests.Cluster>, IDisposable
 {
