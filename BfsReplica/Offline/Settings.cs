@@ -73,7 +73,10 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
         {
             Replicas = [],
             Clients = [.. Enumerable.Range(Limits.FirstClientId, slots / perClient)
-                .Select(id => new ClientInfo(new ClientId(id), "", new byte[65], RootSquash: false, []))],
+                .Select(id => new ClientInfo(new ClientId(id), "", new byte[65], RootSquash: false, [])
+                {
+                    IsGuessed = true,
+                })],
             SlotsPerClient = perClient,
             ServiceStateBytes = image.KnowsFoundingSize ? rest : layoutBytes,
             // Only a cluster that continues another's drive is founded with more than that was laid out for.

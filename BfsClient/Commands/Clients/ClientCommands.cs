@@ -123,6 +123,10 @@ internal static class ClientCommands
             ClusterDirectory directory = Cli.Directory(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             ClientId id = ClientNames.Find(changes.Members, parsed.GetValue(client)!);
+            if (changes.Members.Registry.IsIncomplete && changes.Members.FindClient(id) is { SilenceSeconds: > 0 })
+            {
+                throw new CommandException($"too few replicas say who client {id.Value} is by now: see bfs status");
+            }
             changes.Report(changes.Make(ChangeOf.Revocation(changes.Members, id)));
         });
         return command;

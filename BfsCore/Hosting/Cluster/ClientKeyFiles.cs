@@ -23,7 +23,8 @@ internal static class ClientKeyFiles
         {
             return null;
         }
-        return former is [var only] && config.Registry.Find(only.Value) is { HasLapsed: true }
+        return former is [var only] && config.FindClient(only) is { } holder && IsHere(directory, holder)
+            && config.Registry.Find(only.Value) is { HasLapsed: true } record && record.Generation == holder.Generation
             ? $"client {only.Value} has been revoked after its silence, so its key no longer works"
             : RevocationOf(former);
     }

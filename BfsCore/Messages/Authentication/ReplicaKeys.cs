@@ -280,7 +280,8 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
     internal void Replace(ClientInfo was, ClientInfo now)
     {
         ulong stored = store.LoadCounter(now.Id.Value);
-        bool isOtherKey = was.Generation == now.Generation && !was.PublicKey.IsEmpty && !now.PublicKey.IsEmpty;
+        bool isOtherKey = was.Generation == now.Generation
+            && (now.Generation == 0 || (!was.PublicKey.IsEmpty && !now.PublicKey.IsEmpty));
         if (isOtherKey || (stored != 0 && !ClientCounters.IsFrom(stored, now.Generation)))
         {
             store.SaveCounter(now.Id.Value, 0);

@@ -38,7 +38,7 @@ internal static class ChangeRules
         }
         ClusterConfig known = change.Revokes ? members.With(ClientRegistry.Empty) : members;
         ClientInfo place = known.FindClient(new ClientId(change.Principal))!;
-        bool mayHaveLeft = !place.Exists || place.IsRegistered || place.SilenceSeconds > 0;
+        bool mayHaveLeft = !place.Exists || place.IsRegistered || place.SilenceSeconds > 0 || place.IsGuessed;
         return mayHaveLeft && change.Generation > place.Generation ? null : OfHolder(change, known);
     }
 

@@ -88,6 +88,9 @@ public sealed record ClientInfo(ClientId Id, string Name, ReadOnlyMemory<byte> P
     /// <summary>The number of the change that revoked it, or the greatest if it has lapsed; otherwise 0.</summary>
     internal long LeftAt { get; init; }
 
+    /// <summary>A rescue without the cluster file assumes that it exists. The place may be vacant.</summary>
+    internal bool IsGuessed { get; init; }
+
     /// <summary>It has its place by the <see cref="ClientRegistry"/>, not by the chain.</summary>
     internal bool IsRegistered => Invitation != 0 || Owner is not null;
 

@@ -37,7 +37,9 @@ internal sealed record Refusal(RefusalReason Reason, string Message)
     /// <summary>The same for a replica, apart from expiry: see <see cref="ChangeRules.ProblemOfSigned"/>.</summary>
     public static Refusal? OfSigned(MemberChange change, ClusterConfig members) =>
         OfPosition(change, members, nowNanos: long.MinValue)
-        ?? OfContent(change, members, ChangeRules.ProblemOfSigned(change, members)) ?? OfSignatures(change, members);
+        // A withdrawal also executes if the invitation was used up meanwhile.
+        ?? OfContent(change, members.With(ClientRegistry.Empty), ChangeRules.ProblemOfSigned(change, members))
+        ?? OfSignatures(change, members);
 
     private static Refusal? OfPosition(MemberChange change, ClusterConfig members, long nowNanos)
     {

@@ -99,6 +99,18 @@ public sealed class PlaceTests
     }
 
     [Fact]
+    public void A_signed_change_skips_generations_only_where_the_holder_may_have_left_by_itself()
+    {
+        MemberChange addition = s_founded.Sign(Addition(Founder, 2), Ann);
+        ClusterConfig guessed = s_founded with
+        {
+            Clients = [.. s_founded.Clients.Select(client => client with { IsGuessed = true })],
+        };
+        Assert.Empty(s_founded.Then([addition]).Changes);
+        Assert.Single(guessed.Then([addition]).Changes);
+    }
+
+    [Fact]
     public void A_key_takes_seven_further_places_and_loses_all_when_one_is_revoked()
     {
         Assert.False(Allows(s_founded, Sibling(s_founded), Thief));

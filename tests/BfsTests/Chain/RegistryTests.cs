@@ -132,6 +132,19 @@ public sealed class RegistryTests : IDisposable
     }
 
     [Fact]
+    public void A_withdrawal_that_comes_after_the_last_use_executes()
+    {
+        Make(Invitation(ClientPlaces.FirstStandingId, expiresNanos: long.MaxValue) with { Uses = 1 });
+        MemberChange withdrawal = _cluster.SignNext(ChangeOf.Withdrawal(ClientPlaces.FirstStandingId));
+        _cluster.Send(Request(1));
+        Assert.Empty(Members.Invitations);
+
+        _cluster.Send(withdrawal);
+
+        Assert.Equal(withdrawal.Digest, Members.LastDigest);
+    }
+
+    [Fact]
     public void An_invitation_that_has_expired_admits_nobody()
     {
         Make(Invitation(ClientPlaces.FirstStandingId, expiresNanos: _cluster.Cluster.Now.WallNanos + 2_000_000_000) with
