@@ -119,7 +119,7 @@ internal sealed record WaitExplainer(ClusterConfig Members, ClientId Self)
         }
         string? host = Sessions?.Clients.FirstOrDefault(session => session.Client == id)?.Host;
         // A mount does not know the clients that have registered on other machines.
-        string? name = Members.FindClient(id) is { Exists: true } known ? known.Name : null;
+        string? name = Members.FindClient(id) is { IsRevoked: false } known ? known.Name : null;
         string details = $"{name}{(host is null ? "" : $" on {host}")}".TrimStart();
         return details.Length == 0 ? $"client {id.Value}" : $"client {id.Value} ({details})";
     }

@@ -107,7 +107,7 @@ internal sealed class FullCluster(BenchmarkSettings settings, Results results)
         {
             using FileStream file = File.Create(Path.Combine(mountPoints[i], $"{i}"));
             file.Write(BitConverter.GetBytes(i));
-            file.Flush(flushToDisk: true);
+            DurableFile.Flush(file);
         });
         AtOnce(i =>
         {
