@@ -15,7 +15,8 @@ internal sealed class FullCluster(BenchmarkSettings settings, Results results)
 
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(60);
 
-    private readonly int _members = settings.Quick ? 20 : 1000, _mounts = settings.Quick ? 4 : 256;
+    private readonly int _members = settings.Quick ? 20 : 1000;
+    private readonly int _mounts = settings.Quick ? 4 : 256;
 
     public void Run()
     {

@@ -86,9 +86,15 @@ internal static class ChangeText
         members.ClientIndex(client) is >= 0 and var index ? $" \"{UserText.Of(members.Clients[index].Name)}\"" : "";
 
     /// <summary>The registry forgets a client when its place is another's.</summary>
-    private static string NameOfRevoked(ClusterConfig members, MemberChange revocation) =>
-        ClientPlaces.Find(members.Clients, revocation.Principal) is { } client
-        && revocation.Generation == (client.IsRegistered ? client.Generation : 0) ? NameOf(members, client.Id) : "";
+    private static string NameOfRevoked(ClusterConfig members, MemberChange revocation)
+    {
+        ClientInfo? client = ClientPlaces.Find(members.Clients, revocation.Principal);
+        if (client is null || revocation.Generation != client.GenerationInRevocation)
+        {
+            return "";
+        }
+        return NameOf(members, client.Id);
+    }
 
     private static IEnumerable<string> Details(ClusterConfig members, MemberChange change, bool showsKey)
     {

@@ -274,8 +274,8 @@ public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork n
     }
 
     /// <summary>
-    /// Gives a client's place to another holder. A restarted replica learns a registered holder anew, and perhaps its
-    /// predecessors first, so that one's counter must stay.
+    /// Gives a client's place to another holder. A restarted replica reloads a registered holder, and perhaps its
+    /// predecessors first, so that holder's counter must stay.
     /// </summary>
     internal void Replace(ClientInfo was, ClientInfo now)
     {

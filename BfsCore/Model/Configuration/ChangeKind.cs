@@ -64,7 +64,7 @@ internal static class ChangeOf
         ClientInfo? owner = named is { Exists: true } ? members.FindClient(named.KeyOwner) : named;
         return Draft(ChangeKind.Member, (owner?.Id ?? client).Value) with
         {
-            Generation = owner is { IsRegistered: true } ? owner.Generation : 0,
+            Generation = owner?.GenerationInRevocation ?? 0,
         };
     }
 

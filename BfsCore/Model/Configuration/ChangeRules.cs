@@ -141,10 +141,9 @@ internal static class ChangeRules
     private static string? OfHolder(MemberChange change, ClusterConfig members)
     {
         ClientInfo client = members.FindClient(new ClientId(change.Principal))!;
-        int named = client.IsRegistered ? client.Generation : 0;
         return (change.Revokes, client.Exists) switch
         {
-            (true, true) when client.Owner is null && change.Generation == named => null,
+            (true, true) when client.Owner is null && change.Generation == client.GenerationInRevocation => null,
             (true, true) => $"{client.Id} is another client than this change names",
             (false, true) => $"{client.Id} has a key",
             (false, false) when change.Generation == client.NextGeneration => null,

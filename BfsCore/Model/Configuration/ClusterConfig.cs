@@ -94,6 +94,9 @@ public sealed record ClientInfo(ClientId Id, string Name, ReadOnlyMemory<byte> P
     /// <summary>It has its place by the <see cref="ClientRegistry"/>, not by the chain.</summary>
     internal bool IsRegistered => Invitation != 0 || Owner is not null;
 
+    /// <summary>What a revocation of it names: 0 stands for the holder that the chain has admitted.</summary>
+    internal int GenerationInRevocation => IsRegistered ? Generation : 0;
+
     internal bool IsConfined => Subdirectory.Length > 0;
 
     internal ClientId KeyOwner => Owner ?? Id;

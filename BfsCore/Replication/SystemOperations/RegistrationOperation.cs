@@ -11,7 +11,7 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
 {
     private const long RetryMicros = 200_000, NanosPerSecond = 1_000_000_000;
 
-    /// <summary>Anybody can send requests, so only so many are checked per period.</summary>
+    /// <summary>Anybody can send requests, so signature checks are rate-limited.</summary>
     private const int ChecksPerPeriod = 16;
     private const long CheckPeriodMicros = 100_000;
 
