@@ -123,7 +123,11 @@ internal static class ClientCommands
             ClusterDirectory directory = Cli.Directory(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             ClientId id = ClientNames.Find(changes.Members, parsed.GetValue(client)!);
-            changes.Report(changes.Make(new MemberChange { Number = 0, Principal = id.Value }));
+            if (changes.Members.Registry.IsIncomplete && changes.Members.FindClient(id) is { SilenceSeconds: > 0 })
+            {
+                throw new CommandException($"too few replicas say who client {id.Value} is by now: see bfs status");
+            }
+            changes.Report(changes.Make(ChangeOf.Revocation(changes.Members, id)));
         });
         return command;
     }

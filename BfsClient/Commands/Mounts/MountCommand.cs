@@ -181,6 +181,10 @@ internal static class MountCommand
                         + "and TCP"
                     : $"start them: bfs cluster start --cluster {plan.Directory.Path}"));
         }
+        if (RegistryFiles.MayBeOutdated(plan.Directory, config))
+        {
+            config = CurrentMembers.Fetch(plan.Directory, config);
+        }
         PendingKeys.Settle(plan.Directory, config);
         if (answering == config.N && config.CanRecover && IsAboutToChangeVersion(config))
         {
