@@ -29,7 +29,7 @@ internal sealed class SpaceOperation(ReplicaId id, Quorums quorums, ReplicaClock
     /// <summary>Between one replica's probes: anybody can ask for them.</summary>
     private const long ProbeMicros = 250_000;
 
-    /// <summary>The limit in the probe of a replica that has reported none; it counts as no report.</summary>
+    /// <summary>The limit of a replica that has room for the whole state; it counts as no report.</summary>
     private const long NoLimit = long.MaxValue;
 
     private (ulong Counter, byte[] Message) _request = (0, []);
@@ -62,10 +62,18 @@ internal sealed class SpaceOperation(ReplicaId id, Quorums quorums, ReplicaClock
 
     /// <summary>Whether a limit differs enough from the last reported one.</summary>
     /// <param name="reported">Null if there is none: then there is room for the whole state.</param>
-    /// <param name="limitBytes">Is clamped to the size of the state.</param>
+    /// <param name="limitBytes">
+    /// Becomes <see cref="NoLimit"/> if the whole state fits. The state's size would be too low a limit, because a
+    /// service's usage may include reservations on the disks.
+    /// </param>
     public static bool IsWorthReporting(long? reported, ref long limitBytes, long used, long stateBytes)
     {
-        limitBytes = Math.Clamp(limitBytes, 0, stateBytes);
+        if (limitBytes >= stateBytes)
+        {
+            limitBytes = NoLimit;
+            return reported < NoLimit;
+        }
+        limitBytes = Math.Max(limitBytes, 0);
         long before = Math.Min(reported ?? stateBytes, stateBytes);
         long free = Math.Max(0, Math.Min(limitBytes, before) - used);
         return Math.Abs(limitBytes - before)

@@ -43,6 +43,8 @@ public sealed class ChoresTests
 
         Assert.Equal([Chores, 0], cluster.Invoke([Chores]));
         Idle(cluster, seconds: 2);
+        // The requests for background work report the disks, which have room for the whole state.
+        Assert.All(cluster.Replicas, replica => Assert.Null(replica.SpaceLimit));
         Assert.Equal([0, Chores], cluster.Invoke([0]));
         Idle(cluster, seconds: 1);
         SeqNum done = cluster.Replicas[0].LastCommitted;

@@ -48,6 +48,17 @@ public sealed class SpaceTests
     }
 
     [Fact]
+    public void Disks_with_room_for_the_whole_state_set_no_limit()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        Say(cluster, 0, 40);
+        Say(cluster, 1, 40);
+        Assert.Equal(40, Limit(cluster));
+        Say(cluster, 1, 1000);
+        Assert.Equal(-1, Limit(cluster));
+    }
+
+    [Fact]
     public void Probes_are_ordered_change_no_limit_and_are_rate_limited()
     {
         using InMemoryCluster cluster = NewCluster();
