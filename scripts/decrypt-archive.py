@@ -1,131 +1,147 @@
 #!/usr/bin/env python3
-"""Decrypts an archive of "bfs rescue" by docs/internals/encryption.md, without any code of BFS.
+"""Usage: decrypt-archive.py ENCRYPTED.tar DIRECTORY < RECOVERY-KEY
 
-Usage: decrypt-archive.py ENCRYPTED.tar PLAIN.tar < RECOVERY-KEY
-
-Needs the package "cryptography", 37 or later. Directories of other recovery keys stay as they are. It writes holes as
-zeros, and stops at the first thing that is not authentic.
+Follows the description in docs/internals/encryption.md, and shares no code with BFS. Needs cryptography 38 or later.
 """
-import base64, hashlib, hmac, os, re, struct, sys, tarfile, urllib.parse
+import base64
+import hashlib
+import hmac
+import os
+import re
+import sys
+import tarfile
+from pathlib import Path
+
 from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, AESSIV
-from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF, HKDFExpand
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-XATTR = "SCHILY.xattr."
-DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
+def require(condition, problem):
+    if not condition:
+        raise ValueError(problem)
 
 
-def raw(text): return text.encode("utf-8", "surrogateescape")
-def text(data): return data.decode("utf-8", "surrogateescape")
-def unbase64(digits): return base64.urlsafe_b64decode(digits + "==")
 def derive(key, label, length, context=b""):
-    return HKDFExpand(SHA256(), length, b"bfs " + label + b"\0" + context).derive(key)
+    return HKDFExpand(hashes.SHA256(), length, b"bfs " + label + b"\0" + context).derive(key)
 
 
 def open_keyring(ring, mark, recovery):
-    """Returns the keys by their numbers, or None if the recovery key is another directory's."""
-    scalar = int.from_bytes(derive(recovery, b"recovery", 32), "big") % 2**255
-    private = ec.derive_private_key(scalar, ec.SECP256R1())
+    """Returns the keys by number, or None if the keyring is for another recovery key."""
+    private = ec.derive_private_key(int.from_bytes(derive(recovery, b"recovery", 32), "big") % 2**255, ec.SECP256R1())
     public = private.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+    require(ring[0] == 1, "unknown keyring format")
     if ring[8:73] != public:
         return None
-    count = ring[1]
-    at = 73 + 48 * (count - 1)
-    agreement, wrapped = ring[at:at + 65], ring[at + 65:at + 113]
-    shared = private.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), agreement))
-    wrapping = HKDF(SHA256(), 64, None, b"bfs grant\0" + agreement + public).derive(shared)
-    keys = {count: AESSIV(wrapping).decrypt(wrapped, [b"key"])}
+    count, rest = ring[1], ring[73 + 48 * (ring[1] - 1):]
+    shared = private.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), rest[:65]))
+    wrapping = HKDF(hashes.SHA256(), 64, None, b"bfs grant\0" + rest[:65] + public).derive(shared)
+    keys = {count: AESSIV(wrapping).decrypt(rest[65:113], [b"key"])}
+    require(hmac.digest(derive(keys[count], b"keyring", 32), ring[:-32], "sha256") == ring[-32:], "forged keyring")
     for k in range(count, 1, -1):
         keys[k - 1] = AESSIV(derive(keys[k], b"previous", 64)).decrypt(ring[73 + 48 * (k - 2):][:48], [b"key"])
-    mac = hmac.digest(derive(keys[count], b"keyring", 32), ring[:-32], "sha256")
-    if mac != ring[-32:] or derive(keys[1], b"identity", 11) + b"\0" != mark:
-        raise InvalidTag
+    require(mark == derive(keys[1], b"identity", 11, public) + b"\0", "the keyring is not this directory's")
     return keys
 
 
-def block(keys, salt, index, stored):
-    length = int.from_bytes(stored[:2], "little")
-    if any(stored[32 + length if length else 0:]):
-        raise InvalidTag
-    if not length:
-        return bytes(max(len(stored) - 32, 0))
-    cipher = AESGCM(derive(keys[stored[2]], b"content", 32, salt + stored[3:4]))
-    plain = cipher.decrypt(stored[4:16], stored[32:32 + length] + stored[16:32], struct.pack("<Q", index) + stored[:4])
-    return plain.ljust(len(stored) - 32, b"\0")
+def decrypt_block(keys, salt, index, block):
+    end = 32 + int.from_bytes(block[:2], "little")
+    require(not any(block[end:]), "damaged block")
+    cipher = AESGCM(derive(keys[block[2]], b"content", 32, salt + block[3:4]))
+    return cipher.decrypt(block[4:16], block[32:end] + block[16:32], index.to_bytes(8, "little") + block[:4])
 
 
-def name(keys, salt, stored):
-    if stored.startswith(".restore-"):
-        return stored
-    plain = AESSIV(derive(keys[DIGITS.index(stored[0])], b"names", 64)).decrypt(unbase64(stored[1:]), [salt])
-    plain = plain.rstrip(b"\0")
-    if b"/" in plain or plain in (b"", b".", b".."):
-        raise InvalidTag
-    return text(plain)
+def decrypt_name(keys, salt, name):
+    key = keys[base64.urlsafe_b64decode("AAA" + name[0])[2]]  # "AAA" pads the digit to a whole base64 group.
+    return AESSIV(derive(key, b"names", 64)).decrypt(base64.urlsafe_b64decode(name[1:] + "=="), [salt]).rstrip(b"\0")
 
 
-class Plaintext:
-    def __init__(self, keys, salt, stored):
-        self.blocks = (block(keys, salt, i, data) for i, data in enumerate(iter(lambda: stored.read(4096), b"")))
-        self.rest = b""
-
-    def read(self, count):
-        while len(self.rest) < count:
-            self.rest += next(self.blocks)
-        taken, self.rest = self.rest[:count], self.rest[count:]
-        return taken
-
-
-def decrypt(source, target, recovery):
-    keyrings, directories, paths = {}, {}, {}
-    for entry in source:
-        records = {key: value for key, value in entry.pax_headers.items() if key.startswith(("SCHILY.", "atime"))}
-        mark, ring = (raw(records.get(XATTR + "system.bfs." + what, "")) for what in ("mark", "keyring"))
-        if ring:
-            keyrings[mark[:4]] = open_keyring(ring, mark, recovery)
-        keys, salt, stored = keyrings.get(mark[:4]), mark[4:], entry.name
-        content = source.extractfile(entry) if entry.isreg() else None
-        above, last = os.path.split(stored)
-        if above in directories:
-            entry.name = paths[above] + "/" + name(*directories[above], last)
-        paths[stored] = entry.name
-        if entry.islnk():
-            entry.linkname = paths[entry.linkname]
-        elif keys:
-            hidden = [key for key in records if key.startswith((XATTR + "user.", XATTR + "system.bfs."))]
-            hidden.sort(key=lambda key: DIGITS.find(key[len(XATTR + "user.")]))
-            for key, value in [(key, raw(records.pop(key))) for key in hidden]:
-                if key.startswith(XATTR + "user."):
-                    plain = block(keys, salt, 2**64 - 2, value)
-                    quoted = re.sub("[=%]", lambda found: urllib.parse.quote(found[0]), text(plain[1:1 + plain[0]]))
-                    records[XATTR + quoted] = text(plain[1 + plain[0]:])
-            if entry.isdir():
-                directories[stored] = (keys, salt)
-            elif entry.issym():
-                entry.linkname = text(block(keys, salt, 2**64 - 1, unbase64(entry.linkname)))
-            else:
-                content = Plaintext(keys, salt, content)
-                entry.size = entry.size // 4096 * 4064 + max(entry.size % 4096 - 32, 0)
-        entry.pax_headers = records
-        target.addfile(entry, content)
-    return any(keyrings.values())
+def write_entry(archive, member, path, keys, salt, attributes):
+    if member.isdir():
+        path.mkdir(exist_ok=True)
+    elif member.issym():
+        os.symlink(decrypt_block(keys, salt, 2**64 - 1, base64.urlsafe_b64decode(member.linkname + "==")), path)
+    else:
+        with archive.extractfile(member) as source, open(path, "xb") as file:
+            try:
+                for index, block in enumerate(iter(lambda: source.read(4096), b"")):
+                    if block != bytes(len(block)):
+                        file.seek(4064 * index)
+                        file.write(decrypt_block(keys, salt, index, block))
+                file.truncate(member.size // 4096 * 4064 + max(member.size % 4096 - 32, 0))
+            except BaseException:
+                path.unlink()  # Part of a file must not pass for the whole.
+                raise
+    blocks = [value for name, value in attributes.items() if name.startswith("user.")]
+    for block in sorted(blocks, key=lambda block: block[2]):  # By key, so that the later key counts.
+        plain = decrypt_block(keys, salt, 2**64 - 2, block)
+        require(plain[1:1 + plain[0]].startswith(b"user."), "forged attribute")
+        os.setxattr(path, plain[1:1 + plain[0]], plain[1 + plain[0]:], follow_symlinks=False)
+    if member.isreg():
+        os.chmod(path, member.mode & 0o777)
+        os.utime(path, (member.mtime, member.mtime))
 
 
-if len(sys.argv) != 3:
-    sys.exit(__doc__)
-typed = re.sub(r"[-\s]", "", sys.stdin.readline()).upper().translate(str.maketrans("018", "OIB"))
-key = base64.b32decode(typed) if re.fullmatch("[A-Z2-7]{56}", typed) else b""
-if hashlib.sha256(key[:32]).digest()[:3] != key[32:]:
-    sys.exit("the recovery key is mistyped")
-os.umask(0o077)
-with tarfile.open(sys.argv[1], encoding="utf-8") as source, tarfile.open(sys.argv[2], "x", encoding="utf-8") as target:
+def restore(archive, member, recovery, rings, seen):
+    """rings has the keys by identifier; seen has the output path and the mark of earlier members by stored path."""
+    stored = Path(member.name)
+    attributes = {name[len("SCHILY.xattr."):]: value.encode("utf-8", "surrogateescape")
+                  for name, value in member.pax_headers.items() if name.startswith("SCHILY.xattr.")}
+    mark = seen[Path(member.linkname)][1] if member.islnk() else attributes.get("system.bfs.mark", b"")
+    require(stored.parent in seen, "its directory is missing or was skipped")
+    path, parent_mark = seen[stored.parent]
+    if member.isdir() and not mark and re.fullmatch(r"lost\+found(\.\d+)?", str(stored)):
+        parent_mark = b""  # It is plain even in an encrypted root.
+    if "system.bfs.keyring" in attributes:
+        require(member.isdir() and not parent_mark, "misplaced keyring")
+        if keys := open_keyring(attributes["system.bfs.keyring"], mark, recovery):
+            rings[mark[:4]] = keys
+    name = stored.name.encode("utf-8", "surrogateescape")
+    if parent_mark[:4] in rings and not member.isdev():
+        # A hard link without a mark leads to a FIFO or the like, and is skipped below.
+        require(mark[:4] == parent_mark[:4] or (member.islnk() and not mark), "forged entry")
+        if not name.startswith(b".restore-by-bfs-"):
+            name = decrypt_name(rings[parent_mark[:4]], parent_mark[4:], stored.name)
+    if stored != Path("."):
+        require(name not in (b"", b".", b"..") and b"/" not in name and b"\0" not in name, "forged name")
+        path /= os.fsdecode(name)
+    if mark[:4] in rings and not member.isdev():
+        require(os.path.realpath(path) == str(path), "its path leads through a symbolic link")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        if member.islnk():
+            target = seen[Path(member.linkname)][0]
+            require(os.path.realpath(target.parent) == str(target.parent), "its target is behind a symbolic link")
+            os.link(target, path, follow_symlinks=False)
+        else:
+            write_entry(archive, member, path, rings[mark[:4]], mark[4:], attributes)
+    seen[stored] = path, mark
+
+
+def main():
+    require(len(sys.argv) == 3, __doc__.splitlines()[0])
+    text = re.sub(r"[\s-]", "", sys.stdin.read()).upper()
+    raw = base64.b32decode(text) if re.fullmatch("[A-Z2-7]{56}", text) else b""
+    require(hashlib.sha256(raw[:32]).digest()[:3] == raw[32:], "The recovery key is mistyped.")
+    rings, seen, status = {}, {Path("."): (Path(sys.argv[2]).resolve(), b"")}, 0
+    with tarfile.open(sys.argv[1], "r:", encoding="utf-8", errors="surrogateescape") as archive:
+        os.mkdir(sys.argv[2], 0o700)
+        for member in archive:
+            try:
+                restore(archive, member, raw[:32], rings, seen)
+            except (InvalidTag, LookupError, OSError, OverflowError, ValueError) as error:
+                print(f"{member.name!r} is not restored: {error!r}", file=sys.stderr)
+                status = 1
+        archive.fileobj.seek(archive.offset)  # tarfile takes a damaged header for the end.
+        require(archive.fileobj.read(512) == bytes(512), "The archive is damaged or cut short.")
+    require(rings, "The recovery key opens no directory in the archive.")
+    return status
+
+
+if __name__ == "__main__":
     try:
-        has_opened = decrypt(source, target, key[:32])
-    except (InvalidTag, KeyError, ValueError):
-        sys.exit(f"the archive is damaged or forged after {len(target.members)} entries")
-if not has_opened:
-    os.remove(sys.argv[2])
-    sys.exit("the recovery key opens no directory of this archive")
+        sys.exit(main())
+    except (OSError, ValueError, tarfile.TarError) as error:
+        sys.exit(str(error))

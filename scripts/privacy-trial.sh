@@ -52,27 +52,6 @@ refused() {
   [[ $said == *"$1"* ]] || die "'${*:2}' says: $said"
 }
 
-# memory_of PID: the pages of its writable memory that are in use.
-memory_of() {
-  /usr/bin/python3 - "$1" <<'CUT'
-import sys
-process = f"/proc/{sys.argv[1]}/"
-with open(process + "mem", "rb", 0) as memory, open(process + "pagemap", "rb", 0) as pages:
-    for span, rights, *_ in map(str.split, open(process + "maps").readlines()):
-        start, end = (int(address, 16) // 4096 for address in span.split("-"))
-        if rights.startswith("rw"):
-            pages.seek(8 * start)
-            # The highest two bits of a page's entry say that it is present or swapped out.
-            for page, flags in enumerate(pages.read(8 * (end - start))[7::8], start):
-                if flags >= 0x40:
-                    try:
-                        memory.seek(4096 * page)
-                        sys.stdout.buffer.write(memory.read(4096))
-                    except OSError:
-                        pass
-CUT
-}
-
 # search WHAT FILE...: they have the plain file's name and content, and no secret. With -z, a run of zeros is not one
 # huge line.
 search() {
@@ -92,7 +71,8 @@ search_files() {
 search_memory() {
   [ "$(id -u)" = 0 ] || return 0
   for replica in 0 1 2 3; do
-    memory_of "$(tr -dc 0-9 <"$BFS_HOME/replica-$replica/replica.pid")" | search "the memory of replica $replica" -
+    "$BFS_ROOT/scripts/dump-memory.py" "$(tr -dc 0-9 <"$BFS_HOME/replica-$replica/replica.pid")" |
+      search "the memory of replica $replica" -
   done
   say "so has each replica's memory"
 }
@@ -180,8 +160,8 @@ printf '%s\n' "$key" "$wrong_key" | run_bfs rescue 0 --decrypt --output "$scratc
 extracts "$scratch/plain.tar"
 run_bfs rescue 0 --output "$scratch/encrypted.tar" >/dev/null 2>&1
 search "an archive without the key" "$scratch/encrypted.tar"
-/usr/bin/python3 "$BFS_ROOT/scripts/decrypt-archive.py" "$scratch/encrypted.tar" "$scratch/later.tar" <<<"$key"
-extracts "$scratch/later.tar"
+/usr/bin/python3 "$BFS_ROOT/scripts/decrypt-archive.py" "$scratch/encrypted.tar" "$scratch/later" <<<"$key"
+reads "$scratch/later/private"
 say "a rescue gives plaintext with the key, and without it an archive that can be decrypted later"
 
 BFS_HOME=$scratch/successor

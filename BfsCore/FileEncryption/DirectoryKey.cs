@@ -30,10 +30,12 @@ internal sealed class DirectoryKey(int number, byte[] secret)
     public byte[] Derive(ReadOnlySpan<byte> label, int length, ReadOnlySpan<byte> context = default) =>
         KeyDerivation.Derive(secret, label, length, context);
 
-    /// <summary>Of key 1: the mark of the root.</summary>
-    public EncryptionMark RootMark()
+    /// <summary>
+    /// Of key 1: the mark of the root. It binds the recovery key, which a revoked client could replace otherwise.
+    /// </summary>
+    public EncryptionMark RootMark(ReadOnlySpan<byte> recoveryPublicKey)
     {
-        WireReader identity = new([.. Derive("identity"u8, 11), 0]);
+        WireReader identity = new([.. Derive("identity"u8, EncryptionMark.IdentityBytes, recoveryPublicKey), 0]);
         return new EncryptionMark(identity.U32(), identity.U64(), FirstKey: 1, Key: 1, IsRoot: true);
     }
 

@@ -39,7 +39,6 @@ internal sealed class FileCipher(ulong salt) : IDisposable
         IEntropy entropy)
     {
         int count = (plain.Length + PlainBytes - 1) / PlainBytes;
-        // One call for all, because it costs about as much as a block's encryption.
         Span<byte> random = stackalloc byte[1 + (count * NonceBytes)];
         entropy.Fill(random);
         AesGcm cipher = CipherToWrite(key, count, random[0]);

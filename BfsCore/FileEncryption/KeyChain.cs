@@ -15,9 +15,6 @@ internal sealed class KeyChain(DirectoryKey[] keys)
     public DirectoryKey? Find(int number) => number > 0 && number <= keys.Length ? keys[number - 1] : null;
 
     /// <inheritdoc cref="DirectoryKey.DecryptName"/>
-    public byte[]? DecryptName(in EncryptionMark directory, ReadOnlySpan<byte> stored)
-    {
-        int key = StoredName.KeyOf(stored);
-        return key < directory.FirstKey ? null : Find(key)?.DecryptName(directory.Salt, stored);
-    }
+    public byte[]? DecryptName(in EncryptionMark directory, ReadOnlySpan<byte> stored) =>
+        Find(StoredName.KeyOf(stored))?.DecryptName(directory.Salt, stored);
 }

@@ -119,7 +119,7 @@ internal sealed class Keyring
             keys[key.Number - 1] = key;
             key = Unwrap(CipherOfPrevious(key), layout.WrappedBefore(key.Number), key.Number - 1);
         }
-        if (key is null || !key.RootMark().IsAlike(root))
+        if (key is null || !key.RootMark(layout.RecoveryPublicKey).IsAlike(root))
         {
             return null;
         }

@@ -13,14 +13,20 @@ internal static class EncryptedBlocks
     /// <summary>The most blocks, and the most conditions, in one WriteBlocks.</summary>
     public const int MaxPerOperation = FileLimits.MaxTransferBytes / StoredBytes;
 
-    /// <summary>An append of this length fits one WriteBlocks, wherever the file ends.</summary>
-    public const int MaxAppendBytes = (MaxPerOperation - 1) * PlainBytes;
+    /// <summary>
+    /// An append of this length fits one WriteBlocks, wherever the file ends. A longer one is split after whole pages,
+    /// as in a plain file.
+    /// </summary>
+    public const int MaxAppendBytes = (MaxPerOperation - 1) * PlainBytes / StoredBytes * StoredBytes;
 
     /// <summary>The stored length of the longest link target: a block, in base64.</summary>
     public const int MaxLinkBytes = (((FileLimits.MaxSymlinkBytes + HeaderBytes) * 4) + 2) / 3;
 
     /// <summary>Among the flags of a Write or a WriteParts: the data are whole encrypted blocks.</summary>
     public const byte WriteFlag = 4;
+
+    /// <summary>Among the flags of a WriteBlocks: the mount keeps losing races, and asks for the next turn.</summary>
+    public const byte TurnFlag = 8;
 
     /// <summary>In place of the size that a WriteBlocks expects.</summary>
     public const ulong AnySize = ulong.MaxValue;

@@ -5,12 +5,15 @@ namespace BfsCore.FileProtocol;
 /// The default stands for a plain one.
 /// </summary>
 /// <param name="Keyring">Identifies the encrypted directory that it belongs to.</param>
-/// <param name="FirstKey">The number of the key that was in use when it was created.</param>
+/// <param name="FirstKey">The key at its creation; of a directory, the lowest that its names may be under.</param>
 /// <param name="Key">Of a directory: the key of new names.</param>
 /// <param name="IsRoot">It is the directory that has the keyring.</param>
 internal readonly record struct EncryptionMark(uint Keyring, ulong Salt, byte FirstKey, byte Key, bool IsRoot = false)
 {
     public const int SaltBits = 56;
+
+    /// <summary>The identifier and the salt together.</summary>
+    public const int IdentityBytes = sizeof(uint) + (SaltBits / 8);
 
     /// <summary>The name under which an archive has <see cref="ToArchive"/>.</summary>
     public static ReadOnlySpan<byte> ArchiveName => "system.bfs.mark"u8;
@@ -29,7 +32,10 @@ internal readonly record struct EncryptionMark(uint Keyring, ulong Salt, byte Fi
 
     /// <summary>Whether the ciphertext of one is valid in the other.</summary>
     public bool IsAlike(in EncryptionMark other) =>
-        SharesKeysWith(other) && (Salt, FirstKey, IsRoot) == (other.Salt, other.FirstKey, other.IsRoot);
+        SharesKeysWith(other) && (Salt, IsRoot) == (other.Salt, other.IsRoot);
+
+    /// <summary>Of a root: what tells it from every other encrypted directory.</summary>
+    public byte[] Identity() => ToArchive()[..IdentityBytes];
 
     public byte[] ToArchive() => [.. BitConverter.GetBytes(Keyring), .. BitConverter.GetBytes(Salt)];
 }

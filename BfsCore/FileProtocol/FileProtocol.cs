@@ -288,7 +288,7 @@ public struct FileAttributes
 
     // An encrypted file's mark takes the upper bits of Reserved0 and Reserved1, and Rdev. Its IsImmutable is always set
     // on the wire, so that mounts of earlier releases neither open it for writing nor predict changes to it.
-    private const uint TrulyImmutable = 1 << 11;
+    private const uint HasKeyring = 1 << 10, TrulyImmutable = 1 << 11;
     private const int KeyShift = 12, FirstKeyShift = 18, HighSaltShift = 24, LowSaltBits = 48;
     private const uint KeyMask = 63;
 
@@ -303,18 +303,17 @@ public struct FileAttributes
             {
                 return default;
             }
-            // The root's first key is always 1, and is sent as 0.
             byte first = (byte)((Reserved0 >> FirstKeyShift) & KeyMask);
             ulong salt = ((ulong)(Reserved0 >> HighSaltShift) << LowSaltBits) | (Reserved1 >> (64 - LowSaltBits));
             return new EncryptionMark(Rdev, salt, Math.Max(first, (byte)1), (byte)((Reserved0 >> KeyShift) & KeyMask),
-                IsRoot: first == 0);
+                IsRoot: (Reserved0 & HasKeyring) != 0);
         }
 
         set => SetFlagsAndMark(Flags, value);
     }
 
     private readonly AttributeFlags FlagsOfEncrypted =>
-        ((AttributeFlags)(Reserved0 & (TrulyImmutable - 1)) & ~AttributeFlags.IsImmutable)
+        ((AttributeFlags)(Reserved0 & (HasKeyring - 1)) & ~AttributeFlags.IsImmutable)
         | ((Reserved0 & TrulyImmutable) != 0 ? AttributeFlags.IsImmutable : AttributeFlags.None);
 
     /// <summary>As programs see them: with the size of the plaintext, and without the mark.</summary>
@@ -343,8 +342,8 @@ public struct FileAttributes
         Reserved0 = (uint)flags;
         if (mark.Exists)
         {
-            uint first = mark.IsRoot ? 0u : mark.FirstKey;
-            Reserved0 |= (uint)AttributeFlags.IsImmutable | ((uint)mark.Key << KeyShift) | (first << FirstKeyShift)
+            Reserved0 |= (uint)AttributeFlags.IsImmutable | (mark.IsRoot ? HasKeyring : 0)
+                | ((uint)mark.Key << KeyShift) | ((uint)mark.FirstKey << FirstKeyShift)
                 | ((uint)(mark.Salt >> LowSaltBits) << HighSaltShift)
                 | ((flags & AttributeFlags.IsImmutable) != 0 ? TrulyImmutable : 0);
         }
@@ -414,6 +413,9 @@ public enum SetAttrMask : uint
 
     /// <summary>Since version 7: clears setuid and setgid of the caller's file, as a change of owner does.</summary>
     LosePrivileges = 512,
+
+    /// <summary>The sender knows encrypted files, whose size cannot be changed otherwise.</summary>
+    StoredSize = 1024,
 }
 
 /// <summary>Flags of Rename: the values of renameat2(2).</summary>

@@ -11,7 +11,7 @@ internal enum RestoreOptions : byte
     /// <summary>The restore ends after its plan.</summary>
     DryRun = 1,
 
-    /// <summary>It begins although the space that it may need is not free.</summary>
+    /// <summary>It begins although it may not fit, or makes an encrypted directory plain.</summary>
     Force = 2,
 
     /// <summary>A path that the snapshot lacks is removed, not refused.</summary>

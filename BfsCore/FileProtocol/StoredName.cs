@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Text;
+using System.Text;
 
 namespace BfsCore.FileProtocol;
 
@@ -13,6 +14,9 @@ internal static class StoredName
     public const int PaddingBytes = 32;
 
     public const int TagBytes = 16;
+
+    /// <summary>Begins the name of a file that a restore has moved aside. No user is likely to choose it.</summary>
+    public const string RestorePrefix = ".restore-by-bfs-";
 
     /// <summary>The length for a name of 255 bytes.</summary>
     public const int MaxBytes = 364;
@@ -45,8 +49,8 @@ internal static class StoredName
 
     /// <summary>Whether a restore has moved a file aside under this name, which it cannot encrypt.</summary>
     public static bool IsOfRestore(ReadOnlySpan<byte> name) =>
-        name.StartsWith(".restore-"u8) && name[9..].Count((byte)'-') == 1
-        && !name[9..].ContainsAnyExcept(s_ofRestore);
+        name.Length > RestorePrefix.Length && Ascii.Equals(name[..RestorePrefix.Length], RestorePrefix)
+        && !name[RestorePrefix.Length..].ContainsAnyExcept(s_ofRestore);
 
     private static int KeyOfDigits(ReadOnlySpan<byte> text)
     {

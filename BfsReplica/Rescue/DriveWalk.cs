@@ -232,7 +232,10 @@ internal sealed class DriveWalk : IDisposable
                 .Select(i => i == 0 ? LostAndFound : $"{LostAndFound}.{i}")
                 .First(name => !_rootNames.Contains(name)));
             // Only root may enter: the directories that protected these files are gone.
-            yield return new DriveEntry(_lostAndFound, new Inode { Mode = ModeBits.Directory | 0b111_000_000 });
+            yield return new DriveEntry(_lostAndFound, new Inode { Mode = ModeBits.Directory | 0b111_000_000 })
+            {
+                IsLostAndFound = true,
+            };
         }
         byte[] path = Join(_lostAndFound, Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture)));
         onPath(path);

@@ -40,8 +40,8 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
             }
             else if (keys is null)
             {
-                yield return entry
-                    with { Xattrs = [.. entry.Xattrs, (EncryptionMark.ArchiveName.ToArray(), mark.ToArchive())] };
+                (byte[], byte[]) attribute = (EncryptionMark.ArchiveName.ToArray(), mark.ToArchive());
+                yield return entry with { Xattrs = [.. entry.Xattrs, attribute] };
             }
             else
             {
@@ -83,6 +83,11 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
     {
         if (_keys.Count == 0 && _open.Count == 0 && _linked.Count == 0)
         {
+            return stored;
+        }
+        if (stored.IsLostAndFound)
+        {
+            _open.Clear();
             return stored;
         }
         int slash = Array.LastIndexOf(stored.Path, (byte)'/');

@@ -223,7 +223,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
             new SnapshotOperations(volume, directories, volume.NewView(), taker, config.HasAdministrators),
             new ChunkOperations(volume, handles, space, content, scope, reservations, conflicts, HolderBlocks),
             new CloneOperation(volume, handles, content, scope, conflicts),
-            new BlockOperation(volume, handles, content, scope, attributes),
+            new BlockOperation(volume, handles, content, scope, attributes, new BlockTurns(volume, space)),
             new KeyOperations(volume, handles, xattrs, times));
 
         var mutation = new MutationScope(volume, parents, _usage, times, reclaimer, blocks, _budget);

@@ -111,7 +111,8 @@ internal static class ClientCommands
         Argument<string> client = new("CLIENT") { Description = "The client's name or number, as in bfs client list" };
         GuardOptions guard = new();
         Command command = new Command("revoke", "Take the drive away from a client: its programs get \"Permission "
-            + "denied\" at once. That cannot be undone; add another client instead.")
+            + "denied\" at once. That cannot be undone; add another client instead. For the keys of encrypted "
+            + "directories, also run \"bfs encryption revoke\".")
         {
             client, guard, Cli.ClusterOption(),
         }.WithExamples("""

@@ -27,13 +27,15 @@ internal sealed class EncryptedDirectory : IDisposable
             throw new CommandException($"{Path} is not a directory");
         }
         _control = new EncryptionControl(entry.Open());
-        Outcome<EncryptionReport> report = _control.Describe();
-        Report = report.Failed ? throw Refusal(Path, report.Error) : report.Value;
+        Report = Describe();
     }
 
     public string Path { get; }
 
+    /// <summary>From before the command's changes.</summary>
     public EncryptionReport Report { get; }
+
+    public bool IsEmpty => !Directory.EnumerateFileSystemEntries(Path).Any();
 
     public static CommandException Refusal(string path, Errno error) => new(error switch
     {
@@ -44,14 +46,17 @@ internal sealed class EncryptedDirectory : IDisposable
         Errno.EPERM => $"only root and the owner of {path} change its encryption, and not while chattr protects it",
         Errno.ENOKEY => $"this machine has no key for {path}, or its keyring is damaged. Run this on a machine that "
             + "has a grant, or run \"bfs encryption unlock\" first",
-        Errno.EMLINK => $"{path} has had {KeyringLayout.MaxEntries - 1} grants, which is the most. Encrypt a new "
-            + "directory, and move the files into it",
+        Errno.EMLINK => $"{path} has {KeyringLayout.MaxEntries} keys and grants together, which is the most. Revoke "
+            + "several grants with one command, or move the files into a new encrypted directory",
         Errno.ENOSPC => $"there is no room for the keyring of {path}: the drive is full, or the directory's ACLs and "
             + "extended attributes are too large",
         Errno.EAGAIN => $"another machine has just changed the grants of {path}; run this again",
         Errno.EROFS => $"{path} is in a snapshot, or on a mount that is read-only",
         _ => $"{path}: {Native.ErrorText((int)error)}",
     });
+
+    public EncryptionReport Describe() =>
+        _control.Describe() is var report && report.Failed ? throw Refusal(Path, report.Error) : report.Value;
 
     /// <exception cref="CommandException">The directory is not one that was encrypted.</exception>
     public Keyring RequireKeyring() => Report switch

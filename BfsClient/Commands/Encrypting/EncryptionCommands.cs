@@ -38,15 +38,31 @@ internal static class EncryptionCommands
             {
                 throw new CommandException($"{directory.Path} is encrypted already");
             }
-            CoreDumps.ExcludeMemory();
-            var recovery = RecoveryKey.Generate(new SystemEntropy());
-            using KeySigner pair = recovery.CreatePair();
-            directory.Call(EncryptionCalls.Enable, pair.PublicKey);
-            Output.Warn($"encrypted {directory.Path}. Its recovery key is shown only once. Keep it off the drive and "
-                + "off the replicas: it opens the directory, and nothing else does if the granted machines are lost");
-            Console.Out.WriteLine(recovery.ToText());
+            if (!directory.IsEmpty)
+            {
+                throw EncryptedDirectory.Refusal(directory.Path, Errno.ENOTEMPTY);
+            }
+            Encrypt(directory);
         });
         return command;
+    }
+
+    /// <summary>The key is printed first: an interrupted call may take effect, and nothing shows it again.</summary>
+    private static void Encrypt(EncryptedDirectory directory)
+    {
+        CoreDumps.ExcludeMemory();
+        var recovery = RecoveryKey.Generate(new SystemEntropy());
+        using KeySigner pair = recovery.CreatePair();
+        Console.Out.WriteLine(recovery.ToText());
+        Console.Out.Flush();
+        if (directory.TryCall(EncryptionCalls.Enable, pair.PublicKey) is { Failed: true } failure)
+        {
+            throw new CommandException(EncryptedDirectory.Refusal(directory.Path, failure.Error).Message
+                + ". Unless \"bfs encryption list\" shows the directory, the recovery key is void");
+        }
+        Output.Warn($"encrypted {directory.Path}, with the identity {directory.Describe().Identity}. Its recovery key "
+            + "is shown only once. Keep it off the drive and off the replicas: it opens the directory, and nothing "
+            + "else does if the granted machines are lost");
     }
 
     private static Command Unlock()

@@ -52,6 +52,14 @@ internal static class EncryptionList
             Output.Say($"this machine's key has the fingerprint {own}");
             Output.Say(rows.Length == 0 ? $"there is no encrypted directory in {directory.Path}"
                 : string.Join('\n', rows.Select(row => TextOf(row, hasNames: members is not null))));
+            if (members?.Registry.IsIncomplete == true)
+            {
+                Output.Warn("bfs: too few replicas answer to name all clients: see bfs status");
+            }
+            else if (members is not null && rows.Any(row => row.Grants.Any(grant => grant.Client is null)))
+            {
+                Output.Warn("bfs: a former client has the newest key, until \"bfs encryption revoke DIR FINGERPRINT\"");
+            }
         });
         return command;
     }
@@ -105,11 +113,11 @@ internal static class EncryptionList
         string state = row.Report.Has(EncryptionState.Unlocked) ? "unlocked" : "locked";
         string key = row.Report switch
         {
-            { Keyring: { } keyring } => $"key {keyring.Layout.Keys}",
+            { Keyring: { } keyring } => $"identity {row.Report.Identity}, key {keyring.Layout.Keys}",
             _ when row.Report.Has(EncryptionState.Root) => "its keyring is damaged",
             _ => "below the directory that has the grants",
         };
-        return $"{row.Path}: {state}, identifier {row.Report.Identifier:x8}, {key}"
+        return $"{row.Path}: {state}, {key}"
             + string.Concat(row.Grants.Select(grant =>
                 $"\n  {grant.FingerprintText}{(hasNames ? "  " + grant.Name : "")}"));
     }
@@ -117,7 +125,7 @@ internal static class EncryptionList
     private static JsonNode JsonOf(Row row) => new JsonObject
     {
         ["path"] = row.Path,
-        ["identifier"] = $"{row.Report.Identifier:x8}",
+        ["identity"] = row.Report.Has(EncryptionState.Root) ? row.Report.Identity : null,
         ["unlocked"] = row.Report.Has(EncryptionState.Unlocked),
         ["key"] = row.Report.Keyring?.Layout.Keys,
         ["grants"] = new JsonArray([.. row.Grants.Select(grant => new JsonObject

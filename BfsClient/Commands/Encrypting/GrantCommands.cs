@@ -52,6 +52,10 @@ internal static class GrantCommands
             directory.Call(EncryptionCalls.Grant, client.PublicKey.Span);
             Output.Say($"granted {directory.Path} to {grantee.Name}, whose key has the fingerprint "
                 + grantee.FingerprintText);
+            if (parsed.GetValue(expected) is null && Console.IsInputRedirected)
+            {
+                Output.Warn("revoke the grant unless \"bfs encryption list\" shows the same on that machine");
+            }
         });
         return command;
     }
@@ -59,12 +63,13 @@ internal static class GrantCommands
     public static Command Revoke()
     {
         Argument<string> path = EncryptionCommands.DirectoryArgument();
-        Argument<string> name = new("CLIENT")
+        Argument<string[]> names = new("CLIENT")
         {
             Description = "Its name or number, or its fingerprint in bfs encryption list",
+            Arity = ArgumentArity.OneOrMore,
         };
-        Command command = new Command("revoke", "Take a client's grant away, and start a new key for all that is "
-            + "written from now on.") { path, name, Cli.ClusterOption() }.WithExamples("""
+        Command command = new Command("revoke", "Take the grants of clients away, and start a new key for all that is "
+            + "written from now on.") { path, names, Cli.ClusterOption() }.WithExamples("""
             bfs encryption revoke ~/bfs/private laptop
             """);
         command.SetAction(parsed =>
@@ -73,26 +78,39 @@ internal static class GrantCommands
             Keyring keyring = RequireKeys(directory);
             ClusterConfig members = Grantees.MembersAt(parsed.GetValue(path)!, Cli.Directory(parsed));
             Grantee[] all = Grantees.Of(keyring, members);
-            Grantee revoked = FindGrant(all, members, parsed.GetValue(name)!, directory.Path);
-            if (revoked.Fingerprint.AsSpan().SequenceEqual(Keyring.FingerprintOf(directory.Report.OwnKey)))
-            {
-                throw new CommandException("this machine would make the new key, and so know it; revoke its grant on "
-                    + "another machine");
-            }
-            // A keyring has only fingerprints, so a client that has left the cluster cannot get the new key.
-            Grantee[] kept = Array.FindAll(all, other => other != revoked && other.Client is not null);
+            Grantee[] kept = KeptWithout([.. parsed.GetValue(names)!.Select(name =>
+                FindGrant(all, members, name, directory.Path))], all, members, directory.Report.OwnKey);
             byte[] keptKeys = [.. kept.SelectMany(other => other.Client!.PublicKey.ToArray())];
             directory.Call(EncryptionCalls.Revoke, [.. BitConverter.GetBytes(keyring.Layout.Serial), .. keptKeys]);
             // For so long other mounts may still write under the old key.
             Thread.Sleep(TimeSpan.FromMicroseconds(KeyTable.TtlMicros));
-            foreach (Grantee ended in all.Except(kept))
+            // A revoked client may have given a grant to another key of its own.
+            foreach (Grantee grantee in all.OrderBy(kept.Contains))
             {
-                Output.Say($"revoked the grant of {ended.Name}, with the fingerprint {ended.FingerprintText}");
+                Output.Say($"{(kept.Contains(grantee) ? "kept" : "revoked")} the grant of {grantee.Name}, with the "
+                    + $"fingerprint {grantee.FingerprintText}");
             }
             Output.Say($"new data and names in {directory.Path} are under key {keyring.Layout.Keys + 1}. To move the "
                 + $"present ones to it: bfs rewrite {directory.Path}");
         });
         return command;
+    }
+
+    /// <summary>A keyring has only fingerprints, so a former client of the cluster cannot get the new key.</summary>
+    private static Grantee[] KeptWithout(Grantee[] revoked, Grantee[] all, ClusterConfig members, byte[] ownKey)
+    {
+        Grantee[] others = [.. all.Except(revoked)];
+        if (!Array.Exists(others, other => other.Fingerprint.AsSpan().SequenceEqual(Keyring.FingerprintOf(ownKey))))
+        {
+            throw new CommandException("this machine would make the new key, and so know it; run this on a machine "
+                + "that keeps a grant");
+        }
+        if (members.Registry.IsIncomplete && Array.Exists(others, other => other.Client is null))
+        {
+            throw new CommandException("too few replicas say who has the other grants, which would be lost: see bfs "
+                + "status; nothing was changed");
+        }
+        return Array.FindAll(others, other => other.Client is not null);
     }
 
     private static Keyring RequireKeys(EncryptedDirectory directory)
@@ -116,7 +134,7 @@ internal static class GrantCommands
             return byFingerprint;
         }
         // Its grant outlives a client's revocation from the cluster.
-        ClientInfo[] named = [.. members.Clients.Where(client => client is { PublicKey.IsEmpty: false, Owner: null }
+        ClientInfo[] named = [.. members.Clients.Where(client => !client.PublicKey.IsEmpty
             && (client.Name.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase)
                 || $"{client.Id.Value}" == name.Trim()))];
         Grantee[] found = Array.FindAll(all, grantee => Array.Exists(named,

@@ -14,7 +14,7 @@ internal sealed record Grantee(byte[] Fingerprint, ClientInfo? Client)
     public string FingerprintText => PublicKeyText.FingerprintOfDigest(Fingerprint);
 
     public string Name => Client is null ? "a former client"
-    : $"client {Client.Id.Value} \"{UserText.Of(Client.Name)}\"";
+        : $"client {Client.Id.Value} \"{UserText.Of(Client.Name)}\"";
 }
 
 /// <summary>Matches the grants of keyrings with the cluster's clients.</summary>

@@ -6,9 +6,10 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Commands.Machine;
 
 /// <summary>A mount's answer to <see cref="EncryptionCalls.Describe"/>.</summary>
+/// <param name="Identity">Of a root, in hexadecimal.</param>
 /// <param name="OwnKey">The public key of the mount's client.</param>
 /// <param name="Keyring">Null unless the directory is a root, with a well-formed one.</param>
-internal sealed record EncryptionReport(EncryptionState State, uint Identifier, byte[] OwnKey, Keyring? Keyring)
+internal sealed record EncryptionReport(EncryptionState State, string Identity, byte[] OwnKey, Keyring? Keyring)
 {
     public bool Has(EncryptionState state) => (State & state) != 0;
 }
@@ -43,8 +44,8 @@ internal sealed unsafe class EncryptionControl(int descriptor) : IDisposable
             return reply.Error;
         }
         WireReader reader = new(reply.Value);
-        EncryptionReport report =
-            new((EncryptionState)reader.U8(), reader.U32(), reader.Name().ToArray(), Keyring.Parse(reader.ToEnd()));
+        EncryptionReport report = new((EncryptionState)reader.U8(), Convert.ToHexStringLower(reader.Name()),
+            reader.Name().ToArray(), Keyring.Parse(reader.ToEnd()));
         return reader.Ok ? report : Errno.ENOTTY;
     }
 

@@ -32,7 +32,8 @@ internal sealed class ClientTermsOptions : IOptionGroup
 
     private readonly Option<string?> _subdirectory = new("--subdir")
     {
-        Description = "Confine it to this directory, named from the drive's root. The replicas enforce that",
+        Description = "Confine it to this directory, named from the drive's root. The replicas enforce that. All "
+            + "members see the path, which must not lead below an encrypted directory",
         HelpName = "PATH",
     };
 

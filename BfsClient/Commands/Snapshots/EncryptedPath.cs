@@ -1,5 +1,6 @@
 using System.Text;
 using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
@@ -11,12 +12,15 @@ internal static class EncryptedPath
 {
     /// <param name="path">From the drive's root. Stored names stay as they are.</param>
     /// <exception cref="CommandException">No mount here can translate it.</exception>
-    public static string Translate(DriveConnection drive, SnapshotInfo source, string path)
+    public static string Translate(DriveConnection drive, SnapshotInfo source, string path, Caution caution)
     {
         string[] names = path.Split('/', StringSplitOptions.RemoveEmptyEntries);
         if (!HasPlaintextBelowEncrypted(drive, source.Root, names)
             && !HasPlaintextBelowEncrypted(drive, FileHandle.Root, names))
         {
+            caution.Accept(MayHaveNewKey(drive, names) ? ["\"bfs rewrite\" may have moved PATH to a newer key, and its "
+                + "directory would then have the name twice. Restore that directory, or give the plain name on a "
+                + "machine with a grant."] : []);
             return path;
         }
         string? mount =
@@ -63,6 +67,26 @@ internal static class EncryptedPath
                 return directory.IsEncrypted && names[i..].Any(name => StoredName.KeyOf(RawPath.Encode(name)) == 0);
             }
             reply = drive.Invoke(DriveCall.On(FileOp.Lookup, directory.Handle, RawPath.Encode(names[i])));
+        }
+        return false;
+    }
+
+    /// <summary>Whether the drive lacks a stored name whose key is older than its directory's.</summary>
+    private static bool MayHaveNewKey(DriveConnection drive, string[] names)
+    {
+        if (!Array.Exists(names, name => StoredName.KeyOf(RawPath.Encode(name)) != 0))
+        {
+            return false;
+        }
+        RawReply reply = drive.Invoke(DriveCall.On(FileOp.GetAttr, FileHandle.Root));
+        for (int i = 0; i < names.Length && reply.Status == Errno.Ok; i++)
+        {
+            (FileAttributes directory, byte[] name) = (reply.Reader.Attributes(), RawPath.Encode(names[i]));
+            reply = drive.Invoke(DriveCall.On(FileOp.Lookup, directory.Handle, name));
+            if (reply.Status == Errno.ENOENT)
+            {
+                return StoredName.KeyOf(name) < directory.Encryption.Key;
+            }
         }
         return false;
     }

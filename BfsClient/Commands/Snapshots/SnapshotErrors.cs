@@ -85,7 +85,8 @@ internal static class SnapshotErrors
         Errno.ENOTDIR => "a name above PATH is no directory now. Restore that name",
         Errno.EPERM => "the directory above PATH is immutable or append-only. Clear that flag with chattr, or restore "
             + "that directory",
-        Errno.EXDEV => "the drive was encrypted after the snapshot was taken. Copy the files from .snapshots",
+        Errno.EXDEV => "a directory was encrypted after the snapshot was taken, and would be plain again. Copy its "
+            + "files from .snapshots. Unless it is the drive's root, --force restores it all the same",
         _ => "the replicas have refused the restore; see \"bfs status\"",
     };
 

@@ -62,7 +62,7 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         bool mayContinue = appends && !opens.BypassesPages(file) && write.Size > 0 && write.Size < options.PageBytes
             && (write.Offset + write.Size) % (uint)options.PageBytes == 0;
         ValueTask<Errno> written = isMapped ? files.WritePagesAsync(file, write.Offset, data, keepSetId)
-            : files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue);
+            : files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue, request);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
         bool syncs = (write.Flags & OpenFlagBits.Sync) != 0 && opens.BypassesPages(file);
         return ReplyWrittenAsync(request, file, write, syncs ? ThenSyncAsync(written, file) : written);

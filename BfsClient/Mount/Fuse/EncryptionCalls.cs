@@ -11,8 +11,8 @@ internal static class EncryptionCalls
     public const int BufferBytes = 4096;
 
     /// <summary>
-    /// Returns <see cref="EncryptionState"/> u8, the keyring's identifier u32, the client's public key as a name, and a
-    /// root's keyring.
+    /// Returns <see cref="EncryptionState"/> u8, a root's identity and the client's public key as names, and a root's
+    /// keyring.
     /// </summary>
     public const uint Describe = First;
 

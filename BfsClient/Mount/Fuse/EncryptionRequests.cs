@@ -42,7 +42,7 @@ internal static class EncryptionRequests
         byte[] result = new byte[EncryptionCalls.BufferBytes];
         WireWriter writer = new(result);
         writer.U8((byte)state);
-        writer.U32(status.Mark.Keyring);
+        writer.Name(status.Mark.Identity());
         writer.Name(status.OwnKey);
         writer.Bytes(status.Keyring is { } keyring ? keyring.Bytes : default);
         return result[..writer.Length];

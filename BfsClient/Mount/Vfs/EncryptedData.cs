@@ -38,12 +38,12 @@ internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffe
 
     /// <inheritdoc cref="FileOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends, bool mayContinue)
+        bool appends, bool mayContinue, CallToken? call)
     {
         EncryptedTree tree = file.Inode.Encrypted!.Tree;
         if (!keys.IsCurrent(tree))
         {
-            return RefreshThenWriteAsync(file, offset, data.ToArray(), keepSetId, appends, mayContinue);
+            return RefreshThenWriteAsync(file, offset, data.ToArray(), keepSetId, appends, mayContinue, call);
         }
         return tree.WriteKey is null ? new(Errno.ENOKEY)
             : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
@@ -69,10 +69,15 @@ internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffe
 
     /// <summary>A file that stays open must not go on under a key that was revoked.</summary>
     private async ValueTask<Errno> RefreshThenWriteAsync(OpenFile file, ulong offset, byte[] data, bool keepSetId,
-        bool appends, bool mayContinue)
+        bool appends, bool mayContinue, CallToken? call)
     {
         EncryptedTree tree = file.Inode.Encrypted!.Tree;
-        Errno status = await keys.RefreshAsync(file.Opener, tree, file.Handle, wantedKey: 0, call: null);
+        Errno status = await keys.RefreshAsync(file.Opener, tree, file.Handle, wantedKey: 0, call);
+        if (call is { Interrupted: true })
+        {
+            // A killed writer has had its reply, and its file may be unlocked and closed by now.
+            return Errno.EINTR;
+        }
         if (status != Errno.Ok || tree.WriteKey is null)
         {
             return status != Errno.Ok ? status : Errno.ENOKEY;

@@ -42,7 +42,12 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
         {
             status = await ranges.AllocateAsync(file, first * StoredBytes, (last - first) * StoredBytes, change, call);
         }
-        return status == Errno.Ok && to > 0 ? await ClearAsync(file, last, ..(int)to, call) : status;
+        if (status == Errno.Ok && to > 0)
+        {
+            status = await ClearAsync(file, last, ..(int)to, call);
+        }
+        // A hole may end beyond the largest file.
+        return status == Errno.EFBIG ? Errno.Ok : status;
     }
 
     /// <inheritdoc cref="FileOperations.SeekAsync"/>
@@ -66,7 +71,7 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
             return file.Error;
         }
         (ulong index, ulong kept) = Math.DivRem(change.SizeBytes, PlainBytes);
-        change = change with { SizeBytes = StoredSize(change.SizeBytes) };
+        change = change with { Mask = change.Mask | SetAttrMask.StoredSize, SizeBytes = StoredSize(change.SizeBytes) };
         Outcome<FileAttributes> resized = kept == 0 ? await attributes.SetAsync(cred, handle, change, call)
             : await EditAsync(file.Value, index, (int)kept.., change, call);
         files.Release(file.Value);
@@ -95,7 +100,8 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
         }
         await writes.FlushAsync(file.Inode);
         byte[] plain = new byte[PlainBytes];
-        for (KnownBlock? conflict = null; ;)
+        KnownBlock? conflict = null;
+        for (int conflicts = 0; ; conflicts++)
         {
             Outcome<BaseBlock> found = await blocks.FindAsync(file, index, conflict, call);
             Outcome<int> decrypted = found.Failed ? found.Error
@@ -105,7 +111,7 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
                 return decrypted.Error;
             }
             // The truncation itself decides about setuid and setgid.
-            using BlockUpdate update = new() { Truncation = truncation, KeepsSetId = truncates };
+            using BlockUpdate update = new() { Truncation = truncation, KeepsSetId = truncates, Conflicts = conflicts };
             update.Expect(index, found.Value.Block.Version);
             int length = FileCipher.UsedBytesOf(found.Value.Block.Bytes) - HeaderBytes;
             if (cleared.Start.Value < length)

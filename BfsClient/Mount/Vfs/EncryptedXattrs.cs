@@ -147,7 +147,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
         return status;
     }
 
-    private static bool HasOneKey(in FileKeys known) => known.Mark.FirstKey >= known.Keys!.Count;
+    private static bool HasOneKey(in FileKeys known) => known.Keys!.Count == 1;
 
     /// <returns>The stored names that the attribute may have, in the order of their keys.</returns>
     private async ValueTask<Outcome<List<byte[]>>> FindFormsAsync(Credentials cred, FileHandle file, FileKeys known,

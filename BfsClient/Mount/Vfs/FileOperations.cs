@@ -198,8 +198,8 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// </param>
     /// <param name="mayContinue">The next write may be the rest of the same append.</param>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends = false, bool mayContinue = false) =>
-        file.Mark.Exists ? encrypted.Data.WriteAsync(file, offset, data, keepSetId, appends, mayContinue)
+        bool appends = false, bool mayContinue = false, CallToken? call = null) =>
+        file.Mark.Exists ? encrypted.Data.WriteAsync(file, offset, data, keepSetId, appends, mayContinue, call)
             : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
 
     /// <summary>

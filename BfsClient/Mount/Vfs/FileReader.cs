@@ -98,8 +98,8 @@ internal sealed class FileReader(MountStackOptions options, RpcClient rpc, Clien
 
     private void FillWindow(OpenFile file)
     {
-        while (file.Readahead is { NextWanted: { } next } window && next < file.Attributes.SizeBytes
-            && rpc.Outstanding < MaxInFlight)
+        ulong size = file.Attributes.SizeBytes, end = file.Mark.Exists ? EncryptedBlocks.StoredSize(size) : size;
+        while (file.Readahead is { NextWanted: { } next } window && next < end && rpc.Outstanding < MaxInFlight)
         {
             var part = new ReadaheadWindow.Part(next, PieceBytes, cache.Stamp(), file.Inode.Cached.Last.CtimeNanos);
             window.Add(part);

@@ -19,6 +19,9 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Lock
 {
     private const int StepBytes = ChunkWire.WindowBytes;
 
+    /// <summary>A directory's first key rises only after a pass in which nothing has changed.</summary>
+    private const int MaxPasses = 4;
+
     /// <summary>Rewrites a MiB of a stored file, and with the first its attributes.</summary>
     /// <returns>EBUSY if the file has changed meanwhile, and ENODATA if it is plain.</returns>
     public async ValueTask<Outcome<RewriteStep>> StepFileAsync(OpenFile file, ulong offset, CallToken? call)
@@ -46,7 +49,8 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Lock
     {
         (Credentials cred, FileHandle handle) = (directory.Opener, directory.Handle);
         Outcome<FileKeys> known = await BeginAsync(directory, call);
-        if (known.Failed || known.Value.Mark.FirstKey == known.Value.Keys!.Count)
+        // Even a new directory may have an old link that was moved there.
+        if (known.Failed || known.Value.Keys!.Count == 1)
         {
             return known.Failed ? known.Error : new RewriteStep(RewriteStep.End);
         }
@@ -61,13 +65,23 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Lock
         DirectoryPage page = new();
         Errno status = before.Failed ? before.Error
             : await directories.ListAsync(cred, handle, cookie, FileLimits.MaxTransferBytes, page, call);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (cookie == 0)
+        {
+            directory.RewritePass = (directory.RewritePass.Count + 1, before.Value.CtimeNanos);
+        }
         int renamed = 0;
         foreach (DirectoryPage.Entry entry in page.Entries)
         {
-            Outcome<bool> done = status != Errno.Ok ? status
-                : await RewriteEntryAsync(cred, handle, known.Value, entry, call);
+            Outcome<bool> done = await RewriteEntryAsync(cred, handle, known.Value, entry, call);
             // What was removed meanwhile needs no new key.
-            status = done.Error is Errno.ENOENT or Errno.ESTALE ? Errno.Ok : done.Error;
+            if (done.Error is not (Errno.Ok or Errno.ENOENT or Errno.ESTALE))
+            {
+                status = done.Error;
+            }
             renamed += done.Value ? 1 : 0;
         }
         if (renamed > 0)
@@ -77,6 +91,15 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Lock
             events.StaleAttributes.Post(handle);
         }
         ulong next = page.Entries is [.., { Next: not FileLimits.EndCookie } last] ? last.Next : RewriteStep.End;
+        if (status == Errno.Ok && next == RewriteStep.End && known.Value.Mark.FirstKey < known.Value.Mark.Key)
+        {
+            (int passes, long listedNanos) = directory.RewritePass;
+            status = await stored.DropEarlierKeysAsync(cred, handle, known.Value.Mark.Key, listedNanos, call);
+            if (status == Errno.EBUSY && passes < MaxPasses)
+            {
+                (status, next) = (Errno.Ok, 0);
+            }
+        }
         return status != Errno.Ok ? status : new RewriteStep(next, moved.Value + renamed);
     }
 

@@ -47,11 +47,12 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         }
         own.BeforeUnlock?.Invoke();
         var first = DirectoryKey.Generate(1, options.Entropy);
-        Errno status = await SetAsync(cred, directory, first.RootMark(),
-            Keyring.Create(first, recoveryPublicKey, [own.PublicKey]), call);
+        EncryptionMark mark = first.RootMark(recoveryPublicKey);
+        Errno status =
+            await SetAsync(cred, directory, mark, Keyring.Create(first, recoveryPublicKey, [own.PublicKey]), call);
         if (status == Errno.Ok)
         {
-            marks.Note(first.RootMark());
+            marks.Note(mark);
         }
         return status;
     }
@@ -85,7 +86,8 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         {
             return Errno.ENOKEY;
         }
-        if (kept.Length >= keyring.Layout.Grants || !Array.TrueForAll(kept, client => keyring.Grants(client)))
+        if (kept.Length >= keyring.Layout.Grants || !Array.TrueForAll(kept, client => keyring.Grants(client))
+            || !Array.Exists(kept, client => client.AsSpan().SequenceEqual(options.Key?.PublicKey)))
         {
             return Errno.EINVAL;
         }
@@ -130,7 +132,14 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         {
             return Errno.EEXIST;
         }
-        return keyring.IsFull ? Errno.EMLINK
+        if (keyring.IsFull)
+        {
+            return Errno.EMLINK;
+        }
+        // The replicas see even a grant that they refuse. They refuse the present keyring with EAGAIN only if the
+        // caller may change it.
+        Errno permission = await SetAsync(cred, root.Handle, mark, keyring, call);
+        return permission is not (Errno.Ok or Errno.EAGAIN) ? permission
             : await SetAsync(cred, root.Handle, mark, keyring.WithGrant(chain, publicKey), call);
     }
 

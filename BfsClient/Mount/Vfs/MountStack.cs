@@ -2,6 +2,7 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
+using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;
@@ -68,7 +69,7 @@ internal sealed class MountStack
         BlockReader blocks = new(cache, keys, reader);
         cache.Inodes.DecryptName = keys.DecryptName;
         _writes = new WriteBuffer(Updater, leases, new LargeWrites(leases, options.CarriesBulk, chunks),
-            new PatchWriter(Updater, leases, blocks), _work, after);
+            new PatchWriter(Updater, leases, blocks, after), _work, after);
         _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, marks, storedNames, self,
             options, after);
 
@@ -95,9 +96,10 @@ internal sealed class MountStack
         DataOperations contents = new(options, cache, Updater, _writes, reader, _guard);
         RangeOperations ranges = new(_writes, _open, attributes, seeks);
 
-        EncryptedNames encryptedNames = new(options.Entropy, marks, keys, storedNames, InodeReader, attributes, names);
-        EncryptedOpens encryptedOpens = new(options.Entropy, keys, storedNames, encryptedNames, files, opens);
-        EncryptedXattrs encryptedXattrs = new(options.Entropy, marks, keys, xattrs);
+        BufferedEntropy nonces = new(options.Entropy);
+        EncryptedNames encryptedNames = new(nonces, marks, keys, storedNames, InodeReader, attributes, names);
+        EncryptedOpens encryptedOpens = new(nonces, keys, storedNames, encryptedNames, files, opens);
+        EncryptedXattrs encryptedXattrs = new(nonces, marks, keys, xattrs);
         EncryptionLayer encrypted = new(marks, encryptedNames, new EncryptedListings(marks, keys, listings),
             encryptedOpens, new EncryptedData(cache, keys, _writes, reader, blocks, contents, _work),
             new EncryptedRanges(marks, _writes, _open, files, encryptedOpens, blocks, attributes, ranges, seeks),

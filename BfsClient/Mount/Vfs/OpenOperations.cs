@@ -133,7 +133,7 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
         Outcome<FileAttributes> outcome;
         if (open.Truncates)
         {
-            AttributeChange truncation = new(SetAttrMask.Size, 0, 0, 0, 0, 0, 0);
+            AttributeChange truncation = new(SetAttrMask.Size | SetAttrMask.StoredSize, 0, 0, 0, 0, 0, 0);
             outcome = await attributes.SetAsync(open.Opener, open.Handle, truncation, call);
         }
         else

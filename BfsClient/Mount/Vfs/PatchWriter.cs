@@ -1,4 +1,5 @@
 using System.Buffers;
+using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileEncryption;
@@ -9,22 +10,34 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Applies patches to the blocks of encrypted files, and writes those on condition that no other mount has changed them
-/// (docs/internals/encryption.md, "Writing"). An attempt fails only because another mount's has succeeded.
+/// (docs/internals/encryption.md, "Writing"). An attempt fails only if another mount's succeeds.
 /// </summary>
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
-internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, BlockReader blocks) : IPatchWriter
+internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, BlockReader blocks,
+    Action<TimeSpan, Action> after) : IPatchWriter
 {
+    /// <summary>After so many refusals it is probably another mount's turn, which may last.</summary>
+    private const int ConflictsBeforePause = 4;
+
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(5);
+
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Errno> SendAsync(OpenInode inode, WriteMutation write)
     {
         WriteBundle bundle = write.Bundle;
-        for (KnownBlock? conflict = null; ;)
+        KnownBlock? conflict = null;
+        for (int conflicts = 0; ; conflicts++)
         {
+            if (conflicts >= ConflictsBeforePause)
+            {
+                await Signal.After(after, s_pause);
+            }
             bool isLeased = inode.Cached.TryGetLeased(out FileAttributes before);
             using BlockUpdate update = new()
             {
                 KeepsSetId = (bundle.Pieces[0].Flags & WriteQueue.KeepSetIdFlag) != 0,
                 ExpectedSize = bundle.Pieces[0].Appends ? GuessSize(inode, isLeased, conflict) : AnySize,
+                Conflicts = conflicts,
                 CertainAtNanos = isLeased ? before.CtimeNanos : 0,
             };
             byte[] plain = ArrayPool<byte>.Shared.Rent(bundle.Pieces[0].Appends ? MaxPerOperation * PlainBytes

@@ -92,8 +92,9 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
             {
                 continue;
             }
-            // There is nothing to free beyond the end of the file, or in a hole.
-            end = Math.Min(end, outcome.Value.SizeBytes);
+            // There is nothing to free beyond the file's last block, or in a hole.
+            const ulong Block = FileRules.BlockBytes;
+            end = Math.Min(end, (outcome.Value.SizeBytes + Block - 1) / Block * Block);
             if (offset < end && outcome.Value.Blocks512 == blocks)
             {
                 Outcome<ulong> data = await seeks.SeekAtReplicasAsync(file, offset, SeekTarget.Data, call);

@@ -78,10 +78,18 @@ internal sealed class StoredNames(KeyTable keys, Mutator mutator, DirectoryReade
         {
             return known;
         }
-        OpaqueMutation rekey = new(FileOp.Rekey, cred, directory, [(byte)key.Number]);
+        OpaqueMutation rekey = new(FileOp.Rekey, cred, directory, [(byte)key.Number, 0, .. new byte[sizeof(long)]]);
         Errno status = await mutator.MutateAsync(rekey, call);
         return status != Errno.Ok ? status : await keys.GetAsync(cred, directory, rekey.Result.First.Encryption, call);
     }
+
+    /// <summary>
+    /// Declares that a directory has nothing under earlier keys, so that mounts stop sending names under those.
+    /// </summary>
+    /// <param name="listedNanos">Its change time before the listing that has shown that; EBUSY if it differs.</param>
+    public ValueTask<Errno> DropEarlierKeysAsync(Credentials cred, FileHandle directory, byte key, long listedNanos,
+        CallToken? call) => mutator.MutateAsync(
+            new OpaqueMutation(FileOp.Rekey, cred, directory, [key, key, .. BitConverter.GetBytes(listedNanos)]), call);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<StoredPlace>> FindAsync(Credentials cred, FileHandle directory, FileKeys known,

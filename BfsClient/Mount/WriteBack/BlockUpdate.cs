@@ -12,11 +12,17 @@ internal sealed class BlockUpdate : IDisposable
     private const int FixedBytes = 3 + (2 * sizeof(ulong)) + SetAttrMutation.ChangeBytes;
     private const int ConditionBytes = sizeof(ulong) + 16, PartBytes = sizeof(ulong) + sizeof(ushort);
 
+    /// <summary>The first conflict may only be a wrong guess.</summary>
+    private const int ConflictsBeforeTurn = 2;
+
     private readonly List<(ulong Index, UInt128 Version)> _conditions = [];
     private readonly byte[] _data = ArrayPool<byte>.Shared.Rent(MaxPerOperation * StoredBytes);
     private byte[]? _operation;
 
     public bool KeepsSetId { get; init; }
+
+    /// <summary>How many attempts at the same change were refused.</summary>
+    public int Conflicts { get; init; }
 
     public ulong ExpectedSize { get; init; } = AnySize;
 
@@ -42,7 +48,7 @@ internal sealed class BlockUpdate : IDisposable
     public int DataBytes { get; private set; }
 
     public int ArgumentBytes => FixedBytes + (_conditions.Count * ConditionBytes) + (Parts.Count * PartBytes)
-    + DataBytes;
+        + DataBytes;
 
     public void Expect(ulong index, UInt128 version) => _conditions.Add((index, version));
 
@@ -77,7 +83,8 @@ internal sealed class BlockUpdate : IDisposable
 
     public void WriteArguments(ref WireWriter writer)
     {
-        writer.U8(KeepsSetId ? WriteQueue.KeepSetIdFlag : (byte)0);
+        int flags = (KeepsSetId ? WriteQueue.KeepSetIdFlag : 0) | (Conflicts >= ConflictsBeforeTurn ? TurnFlag : 0);
+        writer.U8((byte)flags);
         writer.U64(ExpectedSize);
         writer.I64(UnchangedNanos);
         SetAttrMutation.Write(ref writer, Truncation);

@@ -53,6 +53,9 @@ public sealed class OpenFile
     /// <summary>Its listing has left out a name that cannot be decrypted, and has not reported that yet.</summary>
     internal bool HasSkippedNames { get; set; }
 
+    /// <summary>How often a rewrite has begun to list it, and its change time at the last beginning.</summary>
+    internal (int Count, long CtimeNanos) RewritePass { get; set; }
+
     /// <summary>Another mount had removed it when it was opened here.</summary>
     public bool WasRemoved => Attributes.Nlink == 0 && !Inode.Orphaned;
 

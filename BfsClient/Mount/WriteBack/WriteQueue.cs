@@ -40,6 +40,9 @@ internal sealed class WriteQueue
     /// <summary>After this many bytes of sequential writes, the queue expects more of them.</summary>
     private const int MinSequentialBytes = 256 * 1024;
 
+    /// <summary>Each piece that appends to an encrypted file takes a round trip.</summary>
+    private const int MaxWaitingAppends = 4;
+
     private readonly List<WritePiece> _pieces = [];
     private readonly Queue<(long Number, Signal Signal)> _waiting = new();
     private long _nextNumber = 1;
@@ -87,9 +90,11 @@ internal sealed class WriteQueue
     /// <summary>The sum of all writes.</summary>
     public long WrittenBytes { get; private set; }
 
-    /// <summary>Two whole bulk Writes are ready. More data would not be sent any sooner.</summary>
-    public bool IsBacklogged => (WaitsForBulk || _waitsToAppend)
-        && _pieces.Skip(_inFlight).Sum(piece => piece.DataBytes) >= 2 * FileLimits.MaxBulkWriteBytes;
+    /// <summary>Two whole bulk Writes, or some encrypted appends, are ready. More would not be sent sooner.</summary>
+    public bool IsBacklogged => _pieces is [{ IsPatch: true, Appends: true }, ..]
+        ? _inFlight > 0 && _pieces.Count - _inFlight > MaxWaitingAppends
+        : (WaitsForBulk || _waitsToAppend)
+            && _pieces.Skip(_inFlight).Sum(piece => piece.DataBytes) >= 2 * FileLimits.MaxBulkWriteBytes;
 
     /// <summary>The file was synced, so a sync is likely to follow its next write too, and can carry it.</summary>
     public bool ExpectsSync { get; set; }
@@ -204,9 +209,10 @@ internal sealed class WriteQueue
         WaitsForBulk = WaitsForChunk = _waitsToAppend = false;
         Filling = 0;
         if (_inFlight == _pieces.Count && _held?.Offset % ChunkWire.WindowBytes == EncryptedBlocks.HeaderBytes
+            && _held!.Offset == _end + EncryptedBlocks.HeaderBytes
             && chunks is { Waits: true } && _sequentialBytes >= MinSequentialBytes)
         {
-            Filling = _held!.Number;
+            Filling = _held.Number;
         }
         if (_operations == MaxOperations || _inFlight == _pieces.Count)
         {

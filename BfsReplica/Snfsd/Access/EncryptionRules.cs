@@ -61,6 +61,11 @@ internal static class EncryptionRules
     public static bool MayCutAt(in Inode file, ulong offset, scoped in Caller caller) =>
         !file.IsEncrypted || !file.IsRegular || IsAligned(offset) || caller.IsOfReplicas;
 
+    /// <summary>A mount of an earlier release truncates a file before it finds that it may not write there.</summary>
+    public static bool MayResize(in Inode file, ulong size, SetAttrMask mask, scoped in Caller caller) =>
+        MayCutAt(file, size, caller)
+        && (!file.IsEncrypted || (mask & SetAttrMask.StoredSize) != 0 || caller.IsOfReplicas);
+
     /// <summary>Each file has keys of its own.</summary>
     public static bool MayCopy(in Inode source, in Inode target, scoped in Caller caller) =>
         caller.IsOfReplicas || !(source.IsEncrypted || target.IsEncrypted);

@@ -62,7 +62,8 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         {
             return status;
         }
-        if (wanted.Sets(SetAttrMask.Size) && !EncryptionRules.MayCutAt(volume.GetInode(number), wanted.Size, caller))
+        if (wanted.Sets(SetAttrMask.Size)
+            && !EncryptionRules.MayResize(volume.GetInode(number), wanted.Size, wanted.Mask, caller))
         {
             return Errno.ENOKEY;
         }

@@ -9,7 +9,7 @@ namespace BfsReplica.Snfsd;
 /// (docs/internals/encryption.md, "Writing").
 /// </summary>
 internal sealed class BlockOperation(Volume volume, HandleResolver handles, FileContent content, WriteScope scope,
-    AttributeOperations attributes)
+    AttributeOperations attributes, BlockTurns turns)
 {
     private const int ConditionBytes = sizeof(ulong) + 16;
 
@@ -25,6 +25,13 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
         public NewAttributes Attributes;
         public ReadOnlySpan<byte> Conditions;
         public ReadOnlySpan<byte> Data;
+    }
+
+    /// <param name="arguments">A copy of the reader, positioned at the operation's arguments.</param>
+    public static bool Truncates(WireReader arguments)
+    {
+        arguments.Bytes(FileHandle.SizeBytes + sizeof(byte) + sizeof(ulong) + sizeof(long));
+        return NewAttributes.Read(ref arguments).Sets(SetAttrMask.Size);
     }
 
     public Errno WriteBlocks(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -45,7 +52,11 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
         Errno status = handles.ResolveToChange(handle, caller, out uint number);
         if (status == Errno.Ok)
         {
-            status = Check(volume.GetInode(number), a, caller, ref body);
+            status = Check(number, a, caller, ref body);
+        }
+        if (status == Errno.ECHANGED && (a.Flags & TurnFlag) != 0)
+        {
+            turns.Ask(number, caller);
         }
         ReadOnlySpan<byte> data = a.Data;
         for (int i = 0; i < count && status == Errno.Ok; i++)
@@ -57,6 +68,7 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
         {
             return status;
         }
+        turns.End(number, caller);
         if (a.Attributes.Sets(SetAttrMask.Size))
         {
             attributes.Apply(number, a.Attributes, caller);
@@ -73,14 +85,18 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
                 return false;
             }
         }
-        bool truncates = a.Attributes.Sets(SetAttrMask.Size) && !a.Attributes.Sets(SetAttrMask.Uid);
-        return (a.Flags & ~WriteOperations.KeepSetIdsFlag) == 0
+        // The new size is checked before the write, so it must need no space after it.
+        bool endsFile = parts.IsEmpty || (parts is [{ Bytes: <= StoredBytes } last]
+            && last.Offset + (ulong)last.Bytes == a.Attributes.Size);
+        bool truncates = a.Attributes.Sets(SetAttrMask.Size) && !a.Attributes.Sets(SetAttrMask.Uid) && endsFile;
+        return (a.Flags & ~(WriteOperations.KeepSetIdsFlag | TurnFlag)) == 0
             && a.Conditions.Length <= MaxPerOperation * ConditionBytes
             && (a.Attributes.Mask == SetAttrMask.None || truncates);
     }
 
-    private Errno Check(in Inode inode, scoped in Arguments a, scoped in Caller caller, ref WireWriter body)
+    private Errno Check(uint number, scoped in Arguments a, scoped in Caller caller, ref WireWriter body)
     {
+        ref readonly Inode inode = ref volume.GetInode(number);
         if (WriteScope.CheckRights(inode, inode.Size, length: 0, caller) is not Errno.Ok and var refusal)
         {
             return refusal;
@@ -99,7 +115,9 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
         {
             return Errno.EPERM;
         }
-        if (a.ExpectedSize != AnySize && a.ExpectedSize != inode.Size)
+        // A holder has confirmed its write already, and a rewrite does not repeat itself.
+        bool mustYield = !caller.IsWriteBack && a.UnchangedNanos == 0 && turns.IsAnothers(number, caller);
+        if (mustYield || (a.ExpectedSize != AnySize && a.ExpectedSize != inode.Size))
         {
             return ReportChange(inode, inode.Size / StoredBytes, ref body);
         }
@@ -160,9 +178,13 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
         ulong end = offset + (ulong)data.Length;
         bool appends = a.ExpectedSize != AnySize && offset / StoredBytes == before.Size / StoredBytes
             && end > before.Size;
-        if (scope.Check(before, offset, data.Length, caller, appends) is not Errno.Ok and var refusal)
+        bool shortens = a.Attributes.Sets(SetAttrMask.Size) && end < before.Size
+            && VersionAt(before, offset / StoredBytes) != 0;
+        Errno status = shortens ? scope.CheckCut(before, offset, data.Length, caller)
+            : scope.Check(before, offset, data.Length, caller, appends);
+        if (status != Errno.Ok)
         {
-            return refusal;
+            return status;
         }
         ref Inode inode = ref scope.Begin(number, out uint blocksBefore);
         content.Write(ref inode, offset, data);
@@ -174,7 +196,7 @@ internal sealed class BlockOperation(Volume volume, HandleResolver handles, File
         }
         else
         {
-            scope.End(number, ref inode, blocksBefore, keepsSetIds: a.Flags != 0, caller);
+            scope.End(number, ref inode, blocksBefore, (a.Flags & WriteOperations.KeepSetIdsFlag) != 0, caller);
         }
         return Errno.Ok;
     }

@@ -29,28 +29,45 @@ internal sealed class KeyOperations(Volume volume, HandleResolver handles, Xattr
             return status;
         }
         xattrs.Store(number, KeyringLayout.AttributeName, bytes, isPresent: true);
-        return SetMark(number, mark, caller, ref body);
+        byte first = Math.Max(mark.FirstKey, volume.GetInode(number).Encryption.FirstKey);
+        return SetMark(number, mark with { FirstKey = Math.Min(first, mark.Key) }, caller, ref body);
     }
 
-    /// <summary>Whoever may add a name may raise the key. The root's follows its keyring.</summary>
+    /// <summary>
+    /// Whoever may add a name may raise the key; the root's follows its keyring. A higher first key could hide names,
+    /// so only the owner sets that, and only if the directory is unchanged since the mount began to list it.
+    /// </summary>
     public Errno Rekey(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
-        (FileHandle handle, byte key) = (reader.Handle(), reader.U8());
-        if (!reader.Ok || key > KeyringLayout.MaxEntries)
+        (FileHandle handle, byte key, byte first) = (reader.Handle(), reader.U8(), reader.U8());
+        long listedNanos = reader.I64();
+        if (!reader.Ok || key > KeyringLayout.MaxEntries || first > key)
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveDirectory(handle, caller, Permission.WriteAndSearch, out uint number);
+        Errno status = handles.ResolveDirectory(handle, caller, first == 0 ? Permission.WriteAndSearch : 0,
+            out uint number);
         if (status != Errno.Ok)
         {
             return status;
         }
-        EncryptionMark mark = volume.GetInode(number).Encryption;
-        if (key <= mark.Key)
+        ref readonly Inode directory = ref volume.GetInode(number);
+        EncryptionMark mark = directory.Encryption;
+        if (!mark.Exists || (mark.IsRoot && key > mark.Key))
         {
-            return volume.WithAttributes(number, ref body);
+            return Errno.ENOKEY;
         }
-        return !mark.Exists || mark.IsRoot ? Errno.ENOKEY : SetMark(number, mark with { Key = key }, caller, ref body);
+        if (first != 0 && !caller.Owns(directory))
+        {
+            return Errno.EPERM;
+        }
+        if (first > mark.FirstKey && listedNanos != directory.CtimeNanos)
+        {
+            return Errno.EBUSY;
+        }
+        EncryptionMark next =
+            mark with { Key = Math.Max(key, mark.Key), FirstKey = first == 0 ? mark.FirstKey : first };
+        return next == mark ? volume.WithAttributes(number, ref body) : SetMark(number, next, caller, ref body);
     }
 
     private Errno SetMark(uint number, EncryptionMark mark, scoped in Caller caller, ref WireWriter body)

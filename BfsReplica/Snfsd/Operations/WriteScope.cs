@@ -44,6 +44,20 @@ internal sealed class WriteScope(Volume volume, SpaceCheck space, QuotaCheck quo
         return quota.Allows(inode.Uid, inode.Tree, 0, masks, caller) ? Errno.Ok : Errno.EDQUOT;
     }
 
+    /// <summary>
+    /// A truncation replaces an encrypted file's new last block, which needs a page if it was in a chunk. That may use
+    /// the reserve for names and exceed a quota, because truncations free space.
+    /// </summary>
+    public Errno CheckCut(in Inode inode, ulong offset, int length, scoped in Caller caller)
+    {
+        if (CheckRights(inode, offset, length, caller) is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
+        return space.HasBlocks(content.MaxNewBlocksFor(inode, offset, length), caller, forName: true,
+            volume.MapOf(inode.Flags).Reach) ? Errno.Ok : Errno.ENOSPC;
+    }
+
     public static Errno CheckRights(in Inode inode, ulong offset, int length, scoped in Caller caller)
     {
         if (!inode.IsRegular)

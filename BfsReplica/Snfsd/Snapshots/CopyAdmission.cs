@@ -15,7 +15,7 @@ internal sealed class CopyAdmission(Volume volume, Directory directories, Volume
             space.HasRoomForCopies(caller, forName: false),
         FileOp.Attach or FileOp.Clone when volume.Has(Feature.Chunks) => space.HasRoomForCopies(caller, forName: false),
         FileOp.WriteBlocks or FileOp.SetKeyring or FileOp.Rekey when volume.Has(Feature.Encryption) =>
-            space.HasRoomForCopies(caller, forName: op != FileOp.WriteBlocks),
+            space.HasRoomForCopies(caller, forName: op != FileOp.WriteBlocks || BlockOperation.Truncates(arguments)),
         FileOp.Unlink or FileOp.Rmdir => space.HasRoomForCopies(caller, forName: true)
             || (RemovesNewFile(arguments) && space.HasHeadroom(Headroom.NewFileRemoval)),
         FileOp.SetAttr or FileOp.Protect or FileOp.SetExtended or FileOp.SetQuota or FileOp.Create or FileOp.Mknod

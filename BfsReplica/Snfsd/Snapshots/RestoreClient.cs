@@ -62,7 +62,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
     /// <summary>Creates an empty file of the same kind, which only root can use until it gets its attributes.</summary>
     public void Create(FileHandle directory, ReadOnlySpan<byte> name, in Inode like, ReadOnlySpan<byte> target)
     {
-        RaiseKey(directory, name);
+        AdmitKey(directory, name);
         _mark = like.Encryption;
         WireWriter writer = Begin(directory);
         writer.Name(name);
@@ -86,7 +86,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
 
     public void Link(FileHandle file, FileHandle directory, ReadOnlySpan<byte> name)
     {
-        RaiseKey(directory, name);
+        AdmitKey(directory, name);
         WireWriter writer = Begin(file);
         writer.Handle(directory);
         writer.Name(name);
@@ -95,7 +95,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
 
     public void Rename(FileHandle from, ReadOnlySpan<byte> name, FileHandle to, ReadOnlySpan<byte> newName)
     {
-        RaiseKey(to, newName);
+        AdmitKey(to, newName);
         WireWriter writer = Begin(from);
         writer.Name(name);
         writer.Handle(to);
@@ -190,14 +190,16 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxP
         Run(FileOp.Allocate, writer);
     }
 
-    /// <summary>Mounts look for a name only up to its directory's key.</summary>
-    private void RaiseKey(FileHandle directory, ReadOnlySpan<byte> name)
+    /// <summary>Mounts look for a name only from its directory's first key to its present one.</summary>
+    private void AdmitKey(FileHandle directory, ReadOnlySpan<byte> name)
     {
-        EncryptionMark mark = volume.PeekInode(directory.Inode).Encryption;
-        if (mark.Exists && StoredName.KeyOf(name) > mark.Key)
+        (EncryptionMark mark, int key) = (volume.PeekInode(directory.Inode).Encryption, StoredName.KeyOf(name));
+        if (mark.Exists && key > 0 && (key < mark.FirstKey || key > mark.Key))
         {
             WireWriter writer = Begin(directory);
-            writer.U8((byte)StoredName.KeyOf(name));
+            writer.U8((byte)Math.Max(key, mark.Key));
+            writer.U8((byte)Math.Min(key, mark.FirstKey));
+            writer.I64(0);
             Run(FileOp.Rekey, writer);
         }
     }

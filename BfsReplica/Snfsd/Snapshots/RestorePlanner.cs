@@ -77,9 +77,12 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
     {
         ref readonly Inode wanted = ref source.PeekInode(entry.Inode);
         uint kept = Choose(entry.Inode, place);
-        if (kept == 0 && entry.Inode == FileHandle.Root.Inode)
+        bool endsEncryption = wanted is { IsDirectory: true, IsEncrypted: false } && place.Occupant != 0
+            && present.PeekInode(place.Occupant).Encryption.IsRoot;
+        if ((endsEncryption && (Job.Options & RestoreOptions.Force) == 0)
+            || (kept == 0 && entry.Inode == FileHandle.Root.Inode))
         {
-            // The whole drive was encrypted since.
+            // Programs would go on writing there, in plaintext. The drive's root cannot be replaced at all.
             client.Fail(Errno.EXDEV);
             return;
         }

@@ -60,7 +60,7 @@ internal sealed class RestoreWalk(Volume volume, Volume tree)
 
     /// <summary>Another name for a file that is in the way. A client may have taken it.</summary>
     public byte[] NextAsideName() => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
-        $".restore-{volume.Super.Snapshots.Restore.Undo:x}-{unchecked(Job.AsideNames++):x}"));
+        $"{StoredName.RestorePrefix}{volume.Super.Snapshots.Restore.Undo:x}-{unchecked(Job.AsideNames++):x}"));
 
     /// <summary>The name of the file that was moved aside above the path; null if there is none.</summary>
     public byte[]? TopAsideName(Directory live) => volume.IsLive(Job.TopAside) && volume.IsLive(Job.Live)

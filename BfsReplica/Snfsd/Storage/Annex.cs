@@ -10,6 +10,7 @@ internal enum AnnexPage
 
     Chunks = 3,
     Quotas = 4,
+    BlockTurns = 5,
 }
 
 /// <summary>

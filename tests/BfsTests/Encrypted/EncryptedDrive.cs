@@ -85,6 +85,20 @@ internal sealed class EncryptedDrive : IDisposable
     public void ReplaceBlock(FileHandle file, int index, byte[] block) => Raw.Succeed(
         Ops.On(FileOp.Write, file, [.. BitConverter.GetBytes(index * 4096L), EncryptedBlocks.WriteFlag, .. block]));
 
+    /// <summary>Adds a plain file that takes all the space for content.</summary>
+    public void Fill()
+    {
+        FileHandle filler = Raw.HandleFrom(Ops.Create(FileHandle.Root, "filler"));
+        ulong size = 0;
+        foreach (int bytes in (int[])[FileLimits.MaxTransferBytes, 4096])
+        {
+            while (Status(Ops.Write(filler, size, new byte[bytes])) == Errno.Ok)
+            {
+                size += (ulong)bytes;
+            }
+        }
+    }
+
     public bool StateContains(string text)
     {
         StateRegion region = Drive.Region;
@@ -100,9 +114,10 @@ internal sealed class EncryptedDrive : IDisposable
     }
 
     /// <summary>The result of a restore that has run to its end.</summary>
-    public Errno Restore(uint snapshot, string path = "")
+    public Errno Restore(uint snapshot, string path = "", RestoreOptions options = default)
     {
-        Raw.Succeed(Ops.Of(FileOp.RestoreSnapshot, [.. BitConverter.GetBytes(snapshot), .. Ops.Name(path), 0]));
+        Raw.Succeed(Ops.Of(FileOp.RestoreSnapshot,
+            [.. BitConverter.GetBytes(snapshot), .. Ops.Name(path), (byte)options]));
         Drive.DoChores();
         AssertConsistent();
         return SnapshotList.Read(new WireReader(Raw.Succeed(Ops.Of(FileOp.GetSnapshots, [0, 0])))).Restore.Error;

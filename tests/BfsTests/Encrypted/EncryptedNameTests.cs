@@ -120,7 +120,8 @@ public sealed class EncryptedNameTests
         FileHandle file = drive.Owner.Save(drive.Top, "f", new byte[10_000]);
         FileHandle plain = drive.Raw.HandleFrom(Ops.Create(FileHandle.Root, "plain"));
         string wellFormed = "B" + new string('A', 64);
-        byte[] sizeOfOne = [.. BitConverter.GetBytes((uint)SetAttrMask.Size), .. new byte[12], 1, .. new byte[23]];
+        const SetAttrMask Size = SetAttrMask.Size | SetAttrMask.StoredSize;
+        byte[] sizeOfOne = [.. BitConverter.GetBytes((uint)Size), .. new byte[12], 1, .. new byte[23]];
 
         Assert.All((byte[][])
         [
@@ -128,7 +129,7 @@ public sealed class EncryptedNameTests
             Ops.Create(drive.Top, wellFormed), Ops.Link(file, drive.Top, "x"), Ops.Write(file, 0, new byte[4096]),
             Ops.On(FileOp.Symlink, drive.Top, [.. Ops.Name(wellFormed), .. Ops.Name("target")]),
             Ops.On(FileOp.CreateUnnamed, drive.Top, new byte[4]), Ops.On(FileOp.SetAttr, file, sizeOfOne),
-            Ops.On(FileOp.SetExtended, file, [.. Ops.Name("user.a"), 0, 1]),
+            Ops.SetAttr(file, SetAttrMask.Size), Ops.On(FileOp.SetExtended, file, [.. Ops.Name("user.a"), 0, 1]),
             Ops.On(FileOp.Allocate, file, [.. new byte[8], 1, 0, 0, 0, (byte)AllocateChange.Free]),
         ], operation => Assert.Equal(Errno.ENOKEY, drive.Status(operation)));
         Assert.All((byte[][])
@@ -156,6 +157,16 @@ public sealed class EncryptedNameTests
 
         other.Close(other.TryCreate(directory, "first").Value);
         Assert.Equal(["first"], drive.Owner.List(directory));
+    }
+
+    [Fact]
+    public void A_name_like_those_of_a_restore_is_encrypted_too()
+    {
+        using EncryptedDrive drive = new();
+        drive.Owner.Mkdir(drive.Top, ".restore-2024-01");
+
+        Assert.Equal([".restore-2024-01"], drive.Owner.List(drive.Top));
+        Assert.False(drive.StateContains(".restore-2024-01"));
     }
 
     [Fact]

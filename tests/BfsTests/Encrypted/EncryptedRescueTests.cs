@@ -63,18 +63,19 @@ public sealed class EncryptedRescueTests : IDisposable
             new Rescued([replica], keys: [_drive.Recovery]).Archive);
         File.WriteAllBytes(Path.Combine(_stored.Root, "data"), _data);
 
-        const string Expected = "text secret 2 4096 5000000 secret 1\n";
-        Assert.Equal(Expected + Expected, Shell.Run(_stored.Root, $$"""
-            echo {{_drive.Recovery.ToText()}} | '{{Repository.Root}}/scripts/decrypt-archive.py' encrypted.tar later.tar
-            for archive in rescued later; do
-              mkdir $archive; tar -xf $archive.tar -C $archive; cd $archive/private/secret
+        const string Expected = "secret 2 4096 5000000 secret b'secret'\n";
+        Assert.Equal("text" + Expected + Expected, Shell.Run(_stored.Root, $$"""
+            echo {{_drive.Recovery.ToText()}} | '{{Repository.Root}}/scripts/decrypt-archive.py' encrypted.tar later
+            mkdir rescued; tar -xf rescued.tar --xattrs --xattrs-include='user.*' -C rescued; cat rescued/plain
+            for copy in rescued later; do
+              cd $copy/private/secret
               cmp hard ../../../data; cmp {{s_longName}} hard
-              echo $(cat ../../plain) $(cat ../small) $(stat -c %h hard) $(readlink link | wc -c) $(stat -c %s sparse) \
+              echo $(cat ../small) $(stat -c %h hard) $(readlink link | wc -c) $(stat -c %s sparse) \
                 $(tail -c +3000001 sparse | tr -d '\0') \
-                $(grep -ac 'SCHILY.xattr.user.a%3Db=secret$' ../../../$archive.tar)
+                $(python3 -c 'import os; print(os.getxattr("hard", "user.a=b"))')
               cd ../../..
             done
-            diff -r --no-dereference rescued later
+            diff -r --no-dereference rescued/private later/private
             """));
     }
 
@@ -93,9 +94,27 @@ public sealed class EncryptedRescueTests : IDisposable
             damage.Problem.StartsWith("1 blocks were written as zeros"));
     }
 
-    private string Save()
+    [Fact]
+    public void A_path_that_is_too_deep_on_an_encrypted_drive_is_decrypted_in_lost_and_found()
     {
-        StateRegion from = _drive.Drive.Region, to = _stored.Files.Pages.Window(0, DriveBytes);
+        using EncryptedDrive drive = new(sizeBytes: DriveBytes, isWhole: true);
+        FileHandle deepest = Enumerable.Range(0, 11).Aggregate(drive.Top, (at, _) => drive.Owner.Mkdir(at, s_longName));
+        drive.Owner.Save(deepest, "f", "secret");
+        string replica = Save(drive);
+        var rescued = new Rescued([replica], keys: [drive.Recovery]);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "rescued.tar"), rescued.Archive);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "encrypted.tar"), new Rescued(replica).Archive);
+
+        Assert.Empty(rescued.Report.DamagedFiles);
+        Assert.Equal("secretsecret", Shell.Run(_stored.Root, $$"""
+            echo {{drive.Recovery.ToText()}} | '{{Repository.Root}}/scripts/decrypt-archive.py' encrypted.tar later
+            tar -xOf rescued.tar --wildcards '*lost+found/*/f'; cat later/lost+found/*/f
+            """));
+    }
+
+    private string Save(EncryptedDrive? drive = null)
+    {
+        StateRegion from = (drive ?? _drive).Drive.Region, to = _stored.Files.Pages.Window(0, DriveBytes);
         for (long at = 0; at < DriveBytes; at += 4096)
         {
             to.SetPage(at, from.Read(at, 4096));

@@ -1,12 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
 using BfsCore.Crypto;
-using BfsClient.Mount.Rpc;
-using BfsClient.Mount.Vfs;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsSim;
-using BfsTests.Fuse;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
@@ -33,7 +30,7 @@ public sealed class FormatTests
         cipher.Encrypt(_first, 2, "hello"u8, block, new Constant());
         string[] results =
         [
-            Convert.ToHexStringLower(_first.RootMark().ToArchive()[..11]),
+            Convert.ToHexStringLower(_first.RootMark(pair.PublicKey).Identity()),
             Encoding.ASCII.GetString(_first.EncryptName(Salt, "hello.txt"u8)),
             Convert.ToHexStringLower(block),
             Encoding.ASCII.GetString(cipher.EncryptLink(_first, "../a"u8, new Constant())),
@@ -87,7 +84,7 @@ public sealed class FormatTests
     public void A_keyring_opens_only_for_its_clients_unchanged_and_at_its_own_root()
     {
         using KeySigner recovery = _recovery.CreatePair(), kept = NewClient(), revoked = NewClient();
-        EncryptionMark root = _first.RootMark();
+        EncryptionMark root = _first.RootMark(recovery.PublicKey);
         var second = DirectoryKey.Generate(2, _random);
         Keyring keyring = Keyring.Create(_first, recovery.PublicKey, [kept.PublicKey]).WithGrant(Keys,
             revoked.PublicKey)
@@ -99,7 +96,8 @@ public sealed class FormatTests
         Assert.Null(keyring.Open(root, RecoveryKey.Generate(_random)));
         Assert.Null(Keyring.Create(DirectoryKey.Generate(1, _random), recovery.PublicKey, [kept.PublicKey])
             .Open(root, kept.PublicKey, kept));
-        // The revoked client knows key 1, but cannot continue the chain.
+        // The revoked client knows key 1, but can neither name its own recovery key nor continue the chain.
+        Assert.Null(Keyring.Create(_first, revoked.PublicKey, [kept.PublicKey]).Open(root, kept.PublicKey, kept));
         Assert.Null(keyring.WithKey(Keys, DirectoryKey.Generate(3, _random), [kept.PublicKey])
             .Open(root, kept.PublicKey, kept));
         Assert.All(Flipped(keyring.Bytes.ToArray()).Where((_, bit) => bit % 61 == 0),
@@ -120,7 +118,7 @@ public sealed class FormatTests
     [Fact]
     public void Attributes_carry_a_mark_and_look_immutable_to_earlier_releases()
     {
-        EncryptionMark mark = new(uint.MaxValue, (1UL << 56) - 3, FirstKey: 2, Key: 57);
+        EncryptionMark mark = new(uint.MaxValue, (1UL << 56) - 3, FirstKey: 2, Key: 57, IsRoot: true);
         FileAttributes file = new() { Mode = ModeBits.Regular, SizeBytes = 4096 + 33, Encryption = mark, Tree = 9 };
         file.Flags = AttributeFlags.HasChunks;
 

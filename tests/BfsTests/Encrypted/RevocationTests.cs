@@ -111,6 +111,94 @@ public sealed class RevocationTests
     }
 
     [Fact]
+    public void After_a_rewrite_no_name_is_sent_under_the_old_key_until_a_restore_brings_such_names_back()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Owner;
+        drive.MountWithGrant();
+        mount.Save(drive.Top, "old", "text");
+        mount.SetXattr(drive.Top, "user.a", "b");
+        uint snapshot = drive.Drive.TakeSnapshot("s", client: 2);
+        drive.RevokeAllBut();
+        EncryptionMark mark = drive.Stored(drive.Top).Encryption;
+        KeyChain keys = mount.Ok(mount.Files.Keyrings.DescribeAsync(EncryptedDrive.Root, drive.Top, call: null))
+            .Keyring!.Open(mark, drive.Recovery)!;
+        // Otherwise a cached listing answers.
+        drive.Drive.Own.HasLease = false;
+        bool LookupUsesOldKey(string name)
+        {
+            (byte[] old, bool isSent) = (keys[1].EncryptName(mark.Salt, KeyedMount.Bytes(name)), false);
+            drive.Drive.Own.Sending = operation => isSent |= operation.Span.IndexOf(old) >= 0;
+            drive.Drive.Idle(2);
+            Assert.Equal(Errno.ENOENT, mount.Find(drive.Top, name).Error);
+            return isSent;
+        }
+
+        Assert.True(LookupUsesOldKey("before"));
+        mount.Rewrite(drive.Top, isDirectory: true);
+        // A further grant keeps the first key.
+        mount.Ok(mount.Files.Keyrings.GrantAsync(EncryptedDrive.Root, drive.Top,
+            RecoveryKey.Generate(new SimRandom(5)).CreatePair().PublicKey, call: null));
+        Assert.False(LookupUsesOldKey("after"));
+        Assert.Equal(Errno.Ok, drive.Restore(snapshot));
+        drive.Drive.Idle(2);
+        Assert.Equal(["text", "user.a=b"], [mount.Text(drive.Top, "old"), .. mount.Xattrs(drive.Top)]);
+    }
+
+    [Fact]
+    public void A_power_failure_between_the_steps_of_a_rewrite_hides_no_name()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Owner;
+        drive.MountWithGrant();
+        string[] names = [.. Enumerable.Range(0, 200).Select(i => $"{i}".PadRight(255, 'n'))];
+        Array.ForEach(names, name => mount.Mkdir(drive.Top, name));
+        drive.RevokeAllBut();
+        OpenFile directory = mount.Files.OpenDirectory(s_root, drive.Top);
+        ulong next = mount.Ok(mount.Files.RewriteKeysAsync(directory, 0, call: null)).Next;
+        Assert.InRange(next, 1UL, RewriteStep.End - 1);
+
+        drive.Drive.LosePower();
+        while (next is not (0 or RewriteStep.End))
+        {
+            next = mount.Ok(mount.Files.RewriteKeysAsync(directory, next, call: null)).Next;
+        }
+
+        Assert.All(names, name => Assert.Equal(Errno.Ok, mount.Find(drive.Top, name).Error));
+    }
+
+    [Fact]
+    public void A_rewrite_finds_an_old_link_in_a_new_directory()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Owner;
+        drive.MountWithGrant();
+        mount.Ok(mount.Files.SymlinkAsync(s_root, drive.Top, "link"u8, "target"u8));
+        drive.RevokeAllBut();
+        FileHandle directory = mount.Mkdir(drive.Top, "d");
+        Assert.Equal(Errno.Ok, mount.Rename(drive.Top, "link", directory, "link"));
+
+        mount.Rewrite(directory, isDirectory: true);
+
+        Assert.Equal(2, drive.Stored(mount.HandleOf(directory, "link")).Encryption.FirstKey);
+    }
+
+    [Fact]
+    public void A_user_who_may_not_grant_cannot_have_the_key_wrapped_and_sent()
+    {
+        using EncryptedDrive drive = new();
+        byte[] own = RecoveryKey.Generate(new SimRandom(5)).CreatePair().PublicKey;
+        byte[] fingerprint = Keyring.FingerprintOf(own);
+        bool isSent = false;
+        drive.Drive.Own.Sending = operation => isSent |= operation.Span.IndexOf(fingerprint) >= 0;
+        Errno GrantAs(uint uid) => drive.Drive.Wait(
+            drive.Owner.Files.Keyrings.GrantAsync(new Credentials(uid, uid, []), drive.Top, own, call: null));
+
+        Assert.Equal((Errno.EPERM, false), (GrantAs(7), isSent));
+        Assert.Equal((Errno.Ok, true), (GrantAs(0), isSent));
+    }
+
+    [Fact]
     public void An_attribute_under_an_earlier_key_is_found_replaced_and_removed()
     {
         using EncryptedDrive drive = new();
@@ -217,7 +305,7 @@ public sealed class RevocationTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_restore_from_before_the_encryption_replaces_a_directory_and_refuses_the_root(bool isRoot)
+    public void A_restore_from_before_the_encryption_needs_force_and_refuses_the_root(bool isRoot)
     {
         using EncryptedDrive drive = new();
         KeyedMount mount = drive.Owner;
@@ -230,8 +318,9 @@ public sealed class RevocationTests
         mount.Save(directory, "secret", "two");
 
         Assert.Equal(Errno.EXDEV, drive.Restore(snapshot, isRoot ? "plain" : "d/plain"));
+        Assert.Equal(Errno.EXDEV, drive.Restore(snapshot));
         Assert.Equal(["secret"], mount.List(directory));
-        Assert.Equal(isRoot ? Errno.EXDEV : Errno.Ok, drive.Restore(snapshot));
+        Assert.Equal(isRoot ? Errno.EXDEV : Errno.Ok, drive.Restore(snapshot, options: RestoreOptions.Force));
 
         Assert.Equal([isRoot ? "secret" : "d"], mount.List(FileHandle.Root));
         Assert.Equal([isRoot ? "secret" : "plain"],

@@ -91,7 +91,7 @@ public sealed class RunningRestoreTests : IDisposable
             Files.NewDirectory(s_root, "file");
         }
         uint undo = BitConverter.ToUInt32(_drive.RequestRestore(snapshot, "file").Body);
-        string[] names = [.. Enumerable.Range(0, 20).Select(number => $".restore-{undo:x}-{number:x}")];
+        string[] names = [.. Enumerable.Range(0, 20).Select(number => $".restore-by-bfs-{undo:x}-{number:x}")];
         Array.ForEach(names, name => Files.NewFile(s_root, name));
         Files.FinishBackgroundWork();
 

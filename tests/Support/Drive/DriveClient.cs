@@ -41,6 +41,9 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
     /// <summary>Called before each of its operations is executed.</summary>
     public Action? Executing { get; set; }
 
+    /// <summary>Gets each operation of a mount.</summary>
+    public Action<ReadOnlyMemory<byte>>? Sending { get; set; }
+
     /// <summary>The operations that were executed.</summary>
     public List<FileOp> Log { get; } = [];
 
@@ -81,6 +84,7 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
     public async ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null, Delivery delivery = Delivery.Normal)
     {
+        Sending?.Invoke(operation);
         bool durable = delivery.HasFlag(Delivery.Durable);
         Invocation invocation = new(() => Execute(operation.Span, readOnly, durable));
         if (IsCutOff)
