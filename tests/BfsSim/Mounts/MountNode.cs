@@ -50,7 +50,7 @@ internal sealed class MountNode : SimNode
         // With a queue for rollbacks the mount syncs in the background, as a relay does.
         MountStackOptions files = MountStackOptions.For(options, new Caller(0, 0), Invoker) with
         {
-            Rollbacks = new(),
+            Rollbacks = Invoker.Rollbacks,
             MaxInodes = caches.Inodes,
             Chunks = _chunks,
             HasVersion8 = () => !Invoker.IsOfEarlierRelease && Invoker.Client.HasVersion8,
@@ -172,6 +172,9 @@ internal sealed class MountNode : SimNode
         await Kernel.Scheduler.SleepAsync(1);
         SimulationException.Require(status == Errno.Ok, $"{Name} cannot encrypt the drive: {status}");
     }
+
+    /// <summary>From now on the replicas may undo its operations.</summary>
+    public void ExpectPowerFailure() => Invoker.Client.OperationsLost = Invoker.ReportRollback;
 
     /// <summary>As "bfs resume" does.</summary>
     public async Task AcceptLossesAsync()

@@ -108,6 +108,10 @@ internal sealed class MountSimulation : ISimulation
             {
                 await WorkAfterLossAsync();
             }
+            if (_tree.Scenario.IsEncrypted)
+            {
+                await new PowerFailure(_cluster, _tree, _random.Fork()).RunAsync();
+            }
             await new Eviction(first, second, _tree, _cluster, _random.Fork()).RunAsync();
         }
     }

@@ -26,7 +26,7 @@ internal sealed class PlainFiles(MountNode mount, SharedTree tree, SimRandom ran
     }
 
     /// <returns>Whether every call has succeeded.</returns>
-    public async Task<bool> WriteAsync(string path, OpenFlags flags, byte[] data, bool syncs = false)
+    public async Task<bool> WriteAsync(string path, OpenFlags flags, byte[] data, bool syncs = false, long offset = 0)
     {
         Outcome<KernelFile> opened = await OpenAsync(path, flags);
         if (opened.Failed)
@@ -34,21 +34,24 @@ internal sealed class PlainFiles(MountNode mount, SharedTree tree, SimRandom ran
             return false;
         }
         FileCalls calls = mount.Kernel.Files;
-        bool isWritten = await calls.WriteAsync(Process.Thread, opened.Value, 0, data) == Errno.Ok
+        bool isWritten = await calls.WriteAsync(Process.Thread, opened.Value, offset, data) == Errno.Ok
             && (!syncs || await calls.SyncAsync(Process.Thread, opened.Value) == Errno.Ok);
         return await calls.CloseAsync(Process.Thread, opened.Value) == Errno.Ok && isWritten;
     }
 
-    public async Task<bool> HasAsync(string path, byte[] content)
+    public async Task<bool> HasAsync(string path, byte[] content) =>
+        await ReadAsync(path, 0, Page.Bytes) is { Failed: false } read && read.Value.SequenceEqual(content);
+
+    public async Task<Outcome<byte[]>> ReadAsync(string path, long offset, int count)
     {
         Outcome<KernelFile> opened = await OpenAsync(path, OpenFlags.ReadOnly);
         if (opened.Failed)
         {
-            return false;
+            return opened.Error;
         }
-        Outcome<byte[]> read = await mount.Kernel.Files.ReadAsync(Process.Thread, opened.Value, 0, Page.Bytes);
+        Outcome<byte[]> read = await mount.Kernel.Files.ReadAsync(Process.Thread, opened.Value, offset, count);
         await mount.Kernel.Files.CloseAsync(Process.Thread, opened.Value);
-        return !read.Failed && read.Value.SequenceEqual(content);
+        return read;
     }
 
     public Task<Outcome<KernelFile>> OpenAsync(string path, OpenFlags flags) =>

@@ -17,6 +17,9 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
     private bool _hasDelegation;
     private bool _isPartial;
 
+    // The client is processing a reply: operations queue until it is done.
+    private bool _isReportingRollback;
+
     public SimInvoker(Func<IClientHandler, BftClient> newClient, Func<long> nowMicros, Action<TimeSpan, Action> after)
         : base(nowMicros, after, timeoutMicros: 0)
     {
@@ -37,6 +40,16 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
     public bool MayHaveDelegation => _hasDelegation || _submitted.ContainsValue(FileOp.Delegate);
 
     public EventQueue<long> Breaks { get; } = new();
+
+    public EventQueue<Unit> Rollbacks { get; } = new();
+
+    public void ReportRollback()
+    {
+        Tally.Add("rollbacks");
+        _isReportingRollback = true;
+        Rollbacks.Post(default);
+        _isReportingRollback = false;
+    }
 
     public long TakeStamp()
     {
@@ -100,7 +113,7 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
         {
             operation = operation[..((FileOp)operation[0] == FileOp.Delegate ? headBytes + delegateBytes : headBytes)];
         }
-        if (!Client.TryInvoke(operation, kind, tag))
+        if (_isReportingRollback || !Client.TryInvoke(operation, kind, tag))
         {
             return false;
         }

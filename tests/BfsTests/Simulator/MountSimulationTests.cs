@@ -35,8 +35,8 @@ public sealed class MountSimulationTests
     [Fact]
     [Trait("Category", "Slow")]
     public void An_encrypted_drive_keeps_the_guarantees() =>
-        SeedSearch.Find(24000003, "a change of a part of a block", seed =>
-            Run(seed).Tally["operation WriteBlocks"] > 0);
+        SeedSearch.Find(24000003, "a power failure that undoes writes", seed =>
+            Run(seed).Tally is var tally && tally["operation WriteBlocks"] > 0 && tally["rollbacks"] > 0);
 
     [Fact]
     [Trait("Category", "Long")]
