@@ -10,8 +10,9 @@ usage() {
   cat <<CUT
 Usage: scripts/fsx-trial.sh FSX [MINUTES [SEED]]
 
-Runs the program FSX, which is ltp/fsx of xfstests, on two files of a temporary coded drive; by default for 20 minutes.
-Meanwhile it takes snapshots, and checks later that each is unchanged. It ends with "bfs fsck".
+Runs the program FSX, which is ltp/fsx of xfstests, on three files of a temporary coded drive, of which one is
+encrypted; by default for 20 minutes. Meanwhile it takes snapshots, and checks later that each is unchanged. It ends
+with "bfs fsck".
 
 The exit code is 0 only if nothing was wrong.
 CUT
@@ -35,18 +36,22 @@ any=$!
 # Direct I/O at multiples of 256 KiB: reads reach the mount, and copies share chunks.
 "$fsx" "${options[@]}" -Z -R -W -r 262144 -w 262144 "$drive/direct" &
 direct=$!
+mkdir "$drive/private"
+run_bfs encryption enable "$drive/private" >/dev/null 2>&1
+"$fsx" "${options[@]}" "$drive/private/encrypted" &
+encrypted=$!
 
 # sums SNAPSHOT: of its files, as the mount reads them without the kernel's cache.
 sums() {
   local file
-  for file in "$drive/.snapshots/$1"/{any,direct}; do
+  for file in "$drive/.snapshots/$1"/{any,direct,private/encrypted}; do
     dd if="$file" iflag=nocache count=0 status=none
     sha256sum <"$file"
   done
 }
 
 taken=0
-while sleep 5 && kill -0 $any $direct 2>/dev/null; do
+while sleep 5 && kill -0 $any $direct $encrypted 2>/dev/null; do
   taken=$((taken + 1))
   run_bfs snapshot create "s$taken" --mount "$drive" >/dev/null
   sums "s$taken" >"$scratch/s$taken"
@@ -57,7 +62,7 @@ while sleep 5 && kill -0 $any $direct 2>/dev/null; do
   fi
   ((taken % 10)) || say "$taken snapshots after $SECONDS s"
 done
-wait $any && wait $direct || die "fsx has failed"
+wait $any && wait $direct && wait $encrypted || die "fsx has failed"
 run_bfs status --wait 120 >/dev/null
 run_bfs fsck 0
 say "passed with $taken snapshots"

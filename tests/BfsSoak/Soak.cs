@@ -32,6 +32,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     {
         using IDisposable signals = Sandbox.OnInterrupt(options.Scratch!);
         using var run = new Run(options);
+        Environment.SetEnvironmentVariable(Blocks.EncryptedVariable, options.IsEncrypted ? "1" : null);
         if (new[] { "git", "gcc", "make", "sqlite3", "rsync" }.Where(p => !Command.Exists(p)).ToArray()
             is [_, ..] missing)
         {
@@ -76,6 +77,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         var programs = new RealPrograms(run, _clients);
         run.Guard(() =>
         {
+            using PlaintextSearch? search = run.Options.Searches ? new(run) : null;
             cluster.Start(scheduledRecoveries: faults.Contains(Fault.Watchdog));
             if (faults.Any(f => f is Fault.Rotate or Fault.Keys))
             {
@@ -91,7 +93,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             _clients.DropRevoked();
             _clients.Tell(Worker.Finish);
             run.Await("the programs", () => background.Any(t => t.IsAlive) ? "a round is still running" : null);
-            Verify(programs, snapshots, keptForgeries: snapshots is null ? 0 : nemesis.ForgedChunks);
+            Verify(programs, snapshots, search, keptForgeries: snapshots is null ? 0 : nemesis.ForgedChunks);
             if (run.Holders.Problem is { } problem)
             {
                 run.Fail(problem);
@@ -187,7 +189,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         }
     }
 
-    private void Verify(RealPrograms programs, Snapshots? snapshots, int keptForgeries)
+    private void Verify(RealPrograms programs, Snapshots? snapshots, PlaintextSearch? search, int keptForgeries)
     {
         Mount[] mounts = _clients.Working;
         run.Await("the writers to finish", () => mounts.FirstOrDefault(m => !m.HasFinished || m.IsReading)
@@ -206,8 +208,9 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         {
             cluster.AwaitRepair();
         }
+        search?.SearchMemory(cluster.Replicas);
         Run.InParallel(cluster.Replicas, r => r.Stop());
-        Run.InParallel(cluster.Replicas, _clients.Encryption.CheckSecrecy);
+        search?.SearchFilesAndTraffic(cluster.Replicas);
         if (checksChunks)
         {
             Run.InParallel(cluster.Replicas, r => inspections.CheckComplete(r, keptForgeries));

@@ -38,7 +38,8 @@ internal sealed record SoakOptions
                           crash-only replicas instead of four Byzantine ones; leaves out restore, intruder and lie
           --replicas N    with it: 3 (default) or 5
           --data LAYOUT   pages, copies or coded; default: by the seed, or with --bfs that build's own
-          --encrypted     encrypt the whole drive, and search the replicas' files for plaintext at the end
+          --encrypted     encrypt the whole drive
+          --search        search the replicas' files, memory and traffic for plaintext, which only --encrypted hides
           --size SIZE     size of the drive at the start; default 1G, or 768M if it is resized
           --report FILE   also write the summary to this file
           --keep DIR      keep the history and the logs in this directory
@@ -80,6 +81,8 @@ internal sealed record SoakOptions
     public string? ChosenData { get; init; }
 
     public bool IsEncrypted { get; init; }
+
+    public bool Searches { get; init; }
 
     /// <summary>The layout at the start. Null for another build, which may not know the option.</summary>
     public string? Data => ChosenData ?? (Seed % 4) switch
@@ -174,6 +177,7 @@ internal sealed record SoakOptions
                 "--signals" => options with { Signals = ParseList("kind of signal", options.Signals, Value()) },
                 "--data" => options with { ChosenData = Value() },
                 "--encrypted" => options with { IsEncrypted = true },
+                "--search" => options with { Searches = true },
                 "--size" => options with { Size = Value() },
                 "--report" => options with { Report = FullPath(name, Value()) },
                 "--keep" => options with { Keep = FullPath(name, Value()) },
@@ -202,6 +206,7 @@ internal sealed record SoakOptions
         + string.Concat(Shape.Options.Select(word => $" {word}"))
         + (WindowSeconds == UsualWindowSeconds ? "" : $" --window {WindowSeconds}")
         + (ChosenData is null ? "" : $" --data {ChosenData}") + (IsEncrypted ? " --encrypted" : "")
+        + (Searches ? " --search" : "")
         + (Size is null ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
 
     private static string NameOf<T>(T value) where T : struct, Enum => value.ToString().ToLowerInvariant();

@@ -5,7 +5,8 @@ namespace BfsSoak.Checking;
 
 /// <summary>
 /// Self-describing data: a block names its file, its place and the write that made it, and the rest follows from
-/// these. No block crosses a page, so none can be torn.
+/// these. No block crosses a page, so none can be torn. On an encrypted drive a write can also be torn at the borders
+/// of encrypted blocks, so a block that crosses one has only zeros on its smaller side.
 /// </summary>
 internal static class Blocks
 {
@@ -20,15 +21,21 @@ internal static class Blocks
     /// <summary>Follows the version of a block that is in its file, but not in its place.</summary>
     public const char Misplaced = '@';
 
+    /// <summary>Set for all processes of a run on an encrypted drive.</summary>
+    public const string EncryptedVariable = "BFS_SOAK_ENCRYPTED";
+
     private const int PathOffset = 8;
     private const int HeaderBytes = 64;
+    private const int EncryptedBytes = 4064;
+
+    private static bool IsEncrypted => Environment.GetEnvironmentVariable(EncryptedVariable) is not null;
 
     public static byte[] Make(string path, int first, int count, int version)
     {
         byte[] data = new byte[count * Size];
         for (int i = 0; i < count; i++)
         {
-            Span<byte> block = data.AsSpan(i * Size, Size);
+            Span<byte> block = data.AsSpan(i * Size, Size)[ContentOf(first + i)];
             BinaryPrimitives.WriteInt32LittleEndian(block, first + i);
             BinaryPrimitives.WriteInt32LittleEndian(block[4..], version);
             Encoding.ASCII.GetBytes(path, block[PathOffset..HeaderBytes]);
@@ -39,8 +46,26 @@ internal static class Blocks
 
     /// <summary>A word for each block: its version, <see cref="Hole"/>, "of:OTHER-FILE" or "garbage".</summary>
     /// <param name="first">The block of the file at which the data begins.</param>
-    public static string Describe(string path, byte[] data, int first = 0) =>
-        string.Join(' ', data.Chunk(Size).Select((block, index) => Describe(path, first + index, block)));
+    public static string Describe(string path, byte[] data, int first = 0)
+    {
+        int rest = data.Length % Size;
+        if (rest > 0 && IsEncrypted && (((long)first * Size) + data.Length) % EncryptedBytes == 0)
+        {
+            // The file ends at a border: either its last block lacks only zeros, or it has nothing else.
+            data = data.AsSpan(^rest).ContainsAnyExcept((byte)0) ? [.. data, .. new byte[Size - rest]] : data[..^rest];
+        }
+        return string.Join(' ', data.Chunk(Size).Select((block, index) => Describe(path, first + index, block)));
+    }
+
+    private static Range ContentOf(int index)
+    {
+        int border = EncryptedBytes - (int)((long)index * Size % EncryptedBytes);
+        if (border >= Size || !IsEncrypted)
+        {
+            return ..Size;
+        }
+        return border >= Size / 2 ? ..border : border..Size;
+    }
 
     private static string Describe(string path, int index, byte[] block)
     {
@@ -51,6 +76,13 @@ internal static class Blocks
         if (!block.AsSpan().ContainsAnyExcept((byte)0))
         {
             return Hole;
+        }
+        // An append, which is atomic, does not know its place, and so fills its whole block.
+        Range content = ContentOf(index);
+        if (!block.AsSpan(..content.Start).ContainsAnyExcept((byte)0)
+            && !block.AsSpan(content.End..).ContainsAnyExcept((byte)0))
+        {
+            block = block[content];
         }
         byte[] expected = [.. block];
         Fill(expected);
@@ -76,7 +108,7 @@ internal static class Blocks
         {
             state = (state + b) * Multiplier;
         }
-        for (int at = HeaderBytes; at < Size; at += sizeof(ulong))
+        for (int at = HeaderBytes; at < block.Length; at += sizeof(ulong))
         {
             state = ((state ^ (state >> 29)) + 1) * Multiplier;
             BinaryPrimitives.WriteUInt64LittleEndian(block[at..], state);

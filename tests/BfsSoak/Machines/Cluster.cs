@@ -90,6 +90,11 @@ internal sealed partial class Cluster : IDisposable
             config["syncVotes"] = true;
             _run.Say("the replicas sync every vote");
         }
+        if (_run.Options.Searches)
+        {
+            // The capture then shows what the replicas see.
+            config["encryption"] = "never";
+        }
         SpareClients = config["spareClients"]?.GetValue<int>() ?? 0;
         File.WriteAllText(Admin.PathOf("cluster.json"),
             config.ToJsonString(new JsonSerializerOptions { WriteIndented = true }));

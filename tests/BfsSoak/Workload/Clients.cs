@@ -15,6 +15,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     /// <summary>Each writer of an evicted mount tries several times in this time.</summary>
     private const int FencedMillis = 2000;
 
+    private readonly DriveEncryption _encryption = new(run);
     private readonly Lock _lock = new();
     private readonly List<Mount> _mounts = [];
     private readonly List<Client> _unmounted = [];
@@ -34,8 +35,6 @@ internal sealed partial class Clients(Run run, Cluster cluster)
             }
         }
     }
-
-    public DriveEncryption Encryption { get; } = new(run);
 
     public Mount[] Working => [.. All.Where(m => !m.IsDoomed)];
 
@@ -294,7 +293,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         // mkdir fails on the mount point of a dead relay, which "bfs mount" has to clear.
         _ = Command.Run("mkdir", client.MountPoint);
         Mount mount = new(run, client, $"{client.Machine.Name}.{Interlocked.Increment(ref _lives)}");
-        Encryption.Open(client);
+        _encryption.Open(client);
         return mount;
     }
 
