@@ -55,7 +55,7 @@ internal static class FileBenchmark
             or SystemNames.BfsEarlier or SystemNames.BfsLoopback
             or SystemNames.CrashOnly or SystemNames.BfsMemory or SystemNames.CrashOnlyMemory
             or SystemNames.SyncVotes or SystemNames.BfsSlowDisk or SystemNames.SyncVotesSlowDisk
-        || SystemNames.OnRequest.Contains(system);
+        || SystemNames.OnRequest.Contains(system) || SystemNames.Private.Contains(system);
 
     /// <summary>These systems are close in speed. For the others, one turn is enough in quick runs.</summary>
     private static bool IsClose(string system) => system is SystemNames.Bfs or SystemNames.NoRep;

@@ -34,7 +34,7 @@ internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
     public bool TakesPart(string system, int run) =>
         system is SystemNames.PassThrough or SystemNames.Bfs or SystemNames.BfsNoRings or SystemNames.NoRep
             or SystemNames.SyncVotes or SystemNames.BfsSlowDisk or SystemNames.SyncVotesSlowDisk
-            or SystemNames.BfsEarlier
+            or SystemNames.BfsEarlier or SystemNames.Plain or SystemNames.Encrypted or SystemNames.Gocryptfs
         || (!cold && (system is SystemNames.MooseFs || SystemNames.Compared.Contains(system)));
 
     public int Rounds => 5;

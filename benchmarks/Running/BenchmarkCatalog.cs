@@ -115,6 +115,13 @@ internal static class BenchmarkCatalog
             Print = SyncVotesBenchmark.Comparison.Print,
             PartNames = SyncVotesBenchmark.Comparison.PartNames,
         },
+        new("encryption", "An encrypted directory beside a plain one and gocryptfs",
+            BenchmarkOptions.Scale | BenchmarkOptions.Systems | BenchmarkOptions.Rounds, [EncryptionBenchmark.Run])
+        {
+            Print = EncryptionBenchmark.Print,
+            PartNames = EncryptionBenchmark.PartNames,
+            Systems = SystemNames.Private,
+        },
     ];
 
     public static int Copies(BenchmarkSize size) =>

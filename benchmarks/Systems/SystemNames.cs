@@ -32,6 +32,9 @@ internal static class SystemNames
     /// <summary>These two have <see cref="SlowFlushes"/>.</summary>
     public const string BfsSlowDisk = "BFS-slow-disk", SyncVotesSlowDisk = "syncVotes-slow-disk";
 
+    /// <summary>The kinds of <see cref="PrivateDirectory"/>.</summary>
+    public const string Plain = "plain", Encrypted = "encrypted", Gocryptfs = "gocryptfs";
+
     public const string BfsPr = "BFS-PR";
     public const string BfsPk = "BFS-PK";
     public const string NoRep = "NO-REP";
@@ -53,11 +56,13 @@ internal static class SystemNames
     /// <summary>These are measured only if --systems names them.</summary>
     public static readonly string[] OnRequest = [BfsCoded, BfsPages, BfsOneSite, BfsCodedOneSite];
 
+    public static readonly string[] Private = [Plain, Encrypted, Gocryptfs];
+
     private static readonly string[] Order =
     [
         Bfs, .. OnRequest, CrashOnly, BfsMemory, CrashOnlyMemory, SyncVotes, BfsSlowDisk, SyncVotesSlowDisk,
         BfsEarlier, BfsLoopback, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Floor, SealedFloor, Local, PassThrough,
-        GlusterFs, MooseFs, CephFs,
+        GlusterFs, MooseFs, CephFs, .. Private,
     ];
 
     /// <summary>The place of a system among others in tables and plots.</summary>

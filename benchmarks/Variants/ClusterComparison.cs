@@ -1,4 +1,3 @@
-using System.Globalization;
 using Spectre.Console;
 
 namespace BfsBench;
@@ -68,20 +67,8 @@ internal sealed class ClusterComparison(IReadOnlyList<ClusterVariant> variants,
         [.. workloads(settings).Where(workload => settings.Includes(workload.Name))],
         settings.Runs ?? (settings.Quick ? 1 : 2), settings, results, Drives(settings));
 
-    /// <summary>The figures, and then their ratios.</summary>
-    public void Print(IAnsiConsole console, IReadOnlyList<Figure> figures)
-    {
-        ResultTable.Print(console, figures);
-        Table table = new Table().RoundedBorder().AddColumn("benchmark").AddColumn("unit")
-            .AddColumns([.. ratios.Select(ratio => new TableColumn(ratio.Title).RightAligned())]);
-        foreach (IGrouping<string, Figure> row in figures.GroupBy(figure => figure.Benchmark))
-        {
-            double? Of(string system) => row.FirstOrDefault(figure => figure.System == system)?.Value;
-            table.AddRow([row.Key, row.First().Unit, .. ratios.Select(ratio =>
-                (Of(ratio.Over) / Of(ratio.Under))?.ToString("0.00", CultureInfo.InvariantCulture) ?? "")]);
-        }
-        console.Write(table);
-    }
+    public void Print(IAnsiConsole console, IReadOnlyList<Figure> figures) =>
+        RatioTable.Print(console, figures, ratios);
 
     private IEnumerable<IFileSystemUnderTest> Drives(BenchmarkSettings settings)
     {
