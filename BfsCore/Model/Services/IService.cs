@@ -25,7 +25,7 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
     /// <summary>
     /// The largest <see cref="IService.SpaceUsed"/> that the hosts' disks can hold: the service should refuse an
     /// operation that needs more and accept one that frees space. An agreed value, like the time; null while no
-    /// limit is known, in which case the whole region may be used.
+    /// limit is known or the whole region fits, in which case that may be used.
     /// </summary>
     public long? SpaceLimit { get; init; }
 

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages;
+using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Library;
@@ -37,7 +38,7 @@ public sealed class GuideFeatureTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Chores_run_without_requests_and_the_service_learns_its_space_limit()
+    public async Task Chores_run_without_requests_and_large_disks_set_no_limit()
     {
         await using ServiceClient client = await ServiceClient.ConnectAsync(Cluster);
         for (int i = 1; i <= 20; i++)
@@ -46,7 +47,18 @@ public sealed class GuideFeatureTests : IAsyncLifetime
         }
         await CallAsync(client, Clear);
         await UntilAsync(async () => Read(await client.QueryAsync(new[] { Used })) == 0, "the chores are not done");
-        await UntilAsync(async () => await CallAsync(client, Limit) is > 0 and <= StateBytes, "there is no limit");
+        Assert.Equal(-1, await CallAsync(client, Limit));
+    }
+
+    [Fact]
+    public void The_service_learns_the_limit_of_small_disks()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(config => config with { ServiceStateBytes = StateBytes },
+            service: _ => new Shelf()).Start();
+        cluster.Replicas.ForEach(replica => replica.TellSpace(StateBytes / 2));
+        cluster.Run();
+
+        Assert.Equal(StateBytes / 2, BitConverter.ToInt64(cluster.Invoke([Limit])));
     }
 
     [Fact]
