@@ -28,8 +28,8 @@ internal sealed class PlaintextSearch : IDisposable
             throw new SoakFailure("--search needs root, namespaces, tcpdump and python3");
         }
         _run = run;
-        // The capture ends with its standard input.
-        const string Capture = "{ tcpdump -Z root -B 262144 -ni any -w - & read _; kill $!; }";
+        // The capture ends with its standard input. The large buffer is for bursts that the search cannot follow.
+        const string Capture = "{ tcpdump -Z root -B 1048576 -ni any -w - inbound & read _; kill $!; }";
         _capture = Command.Start(["sh", "-c", $"{Capture} | {Filter}"], _captured.Enqueue);
     }
 
