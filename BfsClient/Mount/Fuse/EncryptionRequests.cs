@@ -37,8 +37,15 @@ internal static class EncryptionRequests
 
     private static byte[] Encode(EncryptionStatus status)
     {
-        EncryptionState state = (status.Mark.Exists ? EncryptionState.Encrypted : EncryptionState.Plain)
-            | (status.Mark.IsRoot ? EncryptionState.Root : 0) | (status.IsUnlocked ? EncryptionState.Unlocked : 0);
+        EncryptionState state = status.Mark.Exists ? EncryptionState.Encrypted : EncryptionState.Plain;
+        if (status.Mark.IsRoot)
+        {
+            state |= EncryptionState.Root;
+        }
+        if (status.IsUnlocked)
+        {
+            state |= EncryptionState.Unlocked;
+        }
         byte[] result = new byte[EncryptionCalls.BufferBytes];
         WireWriter writer = new(result);
         writer.U8((byte)state);

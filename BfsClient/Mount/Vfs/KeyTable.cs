@@ -19,7 +19,7 @@ internal readonly record struct FileKeys(EncryptionMark Mark, EncryptedTree? Tre
 internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader reader,
     EncryptionMarks marks, Func<long> nowMicros, Action<string> warn)
 {
-    /// <summary>For so long a root's number of keys is believed without a lease.</summary>
+    /// <summary>The time to live of a root's cached number of keys, without a lease.</summary>
     public const long TtlMicros = 1_000_000;
 
     private readonly Dictionary<uint, EncryptedTree> _trees = [];

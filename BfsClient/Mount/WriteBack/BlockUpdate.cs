@@ -83,8 +83,12 @@ internal sealed class BlockUpdate : IDisposable
 
     public void WriteArguments(ref WireWriter writer)
     {
-        int flags = (KeepsSetId ? WriteQueue.KeepSetIdFlag : 0) | (Conflicts >= ConflictsBeforeTurn ? TurnFlag : 0);
-        writer.U8((byte)flags);
+        byte flags = KeepsSetId ? WriteQueue.KeepSetIdFlag : (byte)0;
+        if (Conflicts >= ConflictsBeforeTurn)
+        {
+            flags |= TurnFlag;
+        }
+        writer.U8(flags);
         writer.U64(ExpectedSize);
         writer.I64(UnchangedNanos);
         SetAttrMutation.Write(ref writer, Truncation);
