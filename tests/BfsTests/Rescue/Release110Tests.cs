@@ -6,7 +6,8 @@ namespace BfsTests.Rescue;
 /// <summary>A directory of release 1.1.0 whose latest file data is in the image, ahead of the checkpoint.</summary>
 public sealed class Release110Tests : IDisposable
 {
-    private const string Listing = "find . -printf '%p %s %b %C@\\n' | sort";
+    /// <summary>Without block counts, which grow when the file system writes back a file with many extents.</summary>
+    private const string Listing = "find . -printf '%p %s %C@\\n' | sort";
 
     private readonly TempDirectory _directory = new();
 
