@@ -8,6 +8,8 @@ BENCH_STAMP="$BFS_ROOT/benchmarks/bin/Release/.built"
 COMPARISON_DLL="$BFS_ROOT/benchmarks/Protocols/bin/Release/net10.0/bfs-comparison.dll"
 COMPARISON_STAMP="$BFS_ROOT/benchmarks/Protocols/bin/Release/.built"
 SOAK_DLL="$BFS_ROOT/tests/BfsSoak/bin/Release/net10.0/BfsSoak.dll"
+SIM_DLL="$BFS_ROOT/tests/BfsSim/bin/Release/net10.0/BfsSim.dll"
+SIM_STAMP="$BFS_ROOT/tests/BfsSim/bin/Release/.built"
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
@@ -113,6 +115,7 @@ build_is_fresh() {
     Directory.Build.props Directory.Build.targets Directory.Packages.props .editorconfig BannedSymbols.txt)
   case $1 in
     "$BENCH_DLL" | "$COMPARISON_DLL") sources+=(benchmarks BfsTestKit) ;;
+    "$SIM_DLL") sources+=(tests/BfsSim BfsTestKit) ;;
     "$SOAK_DLL") sources=(tests/BfsSoak tests/BfsSim Directory.Build.props) ;;
   esac
   [ -f "$1" ] && [ -f "$2" ] && [ -z "$(cd "$BFS_ROOT" && find "${sources[@]}" \
@@ -161,6 +164,9 @@ build_soak_if_needed() {
   build_if_needed
   build_unless_fresh "$SOAK_DLL" "$SOAK_DLL" tests/BfsSoak/BfsSoak.csproj
 }
+
+# build_simulator_if_needed: the simulator, with the product that it runs.
+build_simulator_if_needed() { build_unless_fresh "$SIM_DLL" "$SIM_STAMP" tests/BfsSim/BfsSim.csproj; }
 
 # run_bfs ARGUMENTS...: the bfs command.
 run_bfs() { dotnet "$BFS_DLL" "$@"; }

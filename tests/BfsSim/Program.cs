@@ -50,6 +50,9 @@ Command hashes = new("hashes", "Prints trace hashes of each profile's first seed
 hashes.SetAction(result => SeedRunner.PrintHashes(result.GetValue(count), result.GetValue(profiles) ?? [],
     result.GetValue(jobs), Console.Out));
 
+Command names = new("profiles", "Prints the names of the profiles.");
+names.SetAction(_ => Console.WriteLine(string.Join('\n', SimProfiles.Names)));
+
 return new RootCommand("Simulates whole clusters in virtual time, each from one integer seed.")
-    { one, many, soak, hashes, FuzzCommand.Create(), MutantsCommand.Create() }
+    { one, many, soak, hashes, names, FuzzCommand.Create(), MutantsCommand.Create() }
     .Parse(args).Invoke();

@@ -1,0 +1,180 @@
+#!/usr/bin/env bash
+# Runs every check of a release in stages, and prints one table. See usage below.
+set -euo pipefail
+
+BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
+. "$BFS_ROOT/scripts/common.sh"
+. "$BFS_ROOT/scripts/release-stages.sh"
+
+usage() {
+  cat <<'CUT'
+Usage: scripts/release-check.sh [OPTIONS] [STAGE[/STEP]...]
+
+Runs the named stages, or all of them, and prints one table. A stage consists of steps. A step that has passed is not
+repeated, so the same command resumes an interrupted run, and retries what failed. STEP may be a quoted pattern. Run it
+as root; all stages take days on two cores.
+
+  readme        both commands of the README, and .ci/run, in a fresh clone
+  promises      programs and stored drives of all releases, and rolling upgrades
+  cases         your own scripts, such as reproductions from bug reports
+  trials        packages, systemd, Wine, the oldest kernel, arm64, slow links, disasters and full disks
+  conformance   pjdfstest, fsx and fsstress
+  models        the machine-checked models at their full bounds
+  fuzzers       messages, chunks, confinement and the file service
+  combined      20 000 seeds of the combined simulation
+  crash-only    2 000 crash-only seeds
+  profiles      200 seeds of each other profile, and of each kind of mount
+  soak          coded and encrypted data, copies, reused space, and the concurrency checker
+  mutants       every mutant
+  figures       every benchmark of the manual, into docs/figures; the machine must be idle
+
+  --suites DIR    for conformance: has the built source trees pjdfstest and xfstests
+  --cases DIR     for cases: each DIR/*/*.sh with a #! line runs in the project's directory, and must exit with 0
+  --results DIR   for results and logs (default: artifacts/release-check)
+  --minutes N     start no further step after so long
+  --again         also repeat the steps that have passed, as after a fix that can affect them
+  --list          run nothing, and print each step's result and command
+  --table         run nothing, and print the table
+  --help          this text
+
+The exit code is 0 only if all named steps have passed.
+CUT
+}
+
+# What a result depends on. The manual and the tests are not part of it.
+product=(BfsCore BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props Directory.Build.targets
+  Directory.Packages.props packaging)
+
+# present_commit: with a plus sign if the product has uncommitted changes.
+present_commit() {
+  local commit
+  commit=$(git rev-parse --short=8 HEAD 2>/dev/null) || commit=unknown
+  git diff --quiet HEAD -- "${product[@]}" 2>/dev/null || commit+=+
+  say "$commit"
+}
+
+# is_named STAGE STEP: whether the command line selects the step.
+is_named() {
+  local name
+  for name in "${named[@]}"; do
+    [[ $name == "$1" || $1/$2 == $name ]] && return 0
+  done
+  return 1
+}
+
+# has_named_steps STAGE: listing a stage's steps may need a build, so other stages are left alone.
+has_named_steps() { [[ " ${named[*]%%/*} " == *" $1 "* ]]; }
+
+# read_result FILE: sets verdict, seconds and commit.
+read_result() {
+  verdict="not-run" seconds=0 commit=""
+  [ ! -f "$1" ] || read -r verdict seconds commit <"$1"
+}
+
+# step NAME COMMAND...: a stage calls this for each of its steps.
+step() {
+  is_named "$stage" "$1" && matched=yes || [ "$visit" = count_step ] || return 0
+  "$visit" "$1" "$results/$stage/${1//\//-}" "${@:2}"
+}
+
+list_step() {
+  read_result "$2.result"
+  printf '%-8s %-50s %s\n' "$verdict" "$stage/$1" "${*:3}"
+}
+
+run_step() {
+  local name=$stage/$1 file=$2 began=$SECONDS
+  shift 2
+  [ $again = no ] || rm -f "$file.result"
+  read_result "$file.result"
+  [ "$verdict" != passed ] && [[ -z $minutes || $SECONDS -lt $((minutes * 60)) ]] || return 0
+  mkdir -p "$results/$stage"
+  commit=$(present_commit) verdict=passed
+  printf '%(%H:%M)T %s ... ' -1 "$name"
+  ("$@") </dev/null >"$file.log" 2>&1 || verdict=FAILED
+  seconds=$((SECONDS - began))
+  say "$verdict $seconds $commit" >"$file.result"
+  say "$verdict after $seconds s"
+  [ $verdict = passed ] || tail -n 5 "$file.log" | sed 's/^/    /'
+}
+
+count_step() {
+  read_result "$2.result"
+  steps=$((steps + 1)) total_seconds=$((total_seconds + seconds))
+  case $verdict in
+    passed) passed=$((passed + 1)) ;;
+    FAILED) failed=$((failed + 1)) failures+=("$stage/$1: $2.log") ;;
+  esac
+  [ -z "$commit" ] || commits[$commit]=
+  if [ "$verdict" != passed ] && is_named "$stage" "$1"; then code=1; fi
+}
+
+# visit_stages FUNCTION: calls it for each named step.
+visit_stages() {
+  visit=$1
+  for stage in "${stages[@]}"; do
+    if has_named_steps "$stage"; then "stage_${stage//-/_}"; fi
+  done
+}
+
+print_table() {
+  local row='| %-11s | %5s | %6s | %6s | %7s | %7s | %s\n' failures=() outdated=no commit shown
+  visit=count_step
+  printf "$row" stage steps passed failed "not run" minutes "commits |"
+  say "|-------------|------:|-------:|-------:|--------:|--------:|---------|"
+  for stage in "${stages[@]}"; do
+    has_named_steps "$stage" || continue
+    local steps=0 passed=0 failed=0 total_seconds=0
+    local -A commits=()
+    "stage_${stage//-/_}"
+    shown=""
+    for commit in $(printf '%s\n' "${!commits[@]}" | sort); do
+      git diff --quiet "$commit" -- "${product[@]}" 2>/dev/null || commit+='*' outdated=yes
+      shown+="$commit "
+    done
+    printf "$row" "$stage" $steps $passed $failed $((steps - passed - failed)) $(((total_seconds + 30) / 60)) "$shown|"
+  done
+  [ $outdated = no ] || say "* The product has changed since. Repeat with --again what the change can affect."
+  [ ${#failures[@]} = 0 ] || printf 'failed: %s\n' "${failures[@]}"
+}
+
+# directory OPTION VALUE: the absolute path, because the steps run in the project's directory.
+directory() {
+  [ -d "$2" ] || misused "$1 needs a directory, and '$2' is none"
+  realpath -- "$2"
+}
+
+suites="" cases="" results=$BFS_ROOT/artifacts/release-check minutes="" again=no action=run_step named=()
+while [ $# -gt 0 ]; do
+  case "$1" in
+    --suites | --cases | --results | --minutes) [ $# -ge 2 ] || misused "$1 needs a value" ;;&
+    --suites) suites=$(directory "$1" "$2"); shift ;;
+    --cases) cases=$(directory "$1" "$2"); shift ;;
+    --results) results=$(realpath -m -- "$2"); shift ;;
+    --minutes) need_number "$1" "$2"; minutes=$2; shift ;;
+    --again) again=yes ;;
+    --list) action=list_step ;;
+    --table) action=true ;;
+    -h | --help) usage; exit 0 ;;
+    -*) misused "unknown option '$1'" ;;
+    *) [[ " ${stages[*]} " == *" ${1%%/*} "* ]] || misused "there is no stage '${1%%/*}'"; named+=("$1") ;;
+  esac
+  shift
+done
+[ ${#named[@]} -gt 0 ] || named=("${stages[@]}")
+
+cd "$BFS_ROOT"
+# An interrupted step gets no result, and runs again next time.
+trap 'exit 130' INT TERM
+# Before anything runs: a mistyped step would otherwise count as passed.
+all_named=("${named[@]}")
+for name in "${all_named[@]}"; do
+  named=("$name") matched=no
+  visit_stages true
+  [ $matched = yes ] || misused "there is no step '$name'; --list shows the steps"
+done
+named=("${all_named[@]}") code=0
+visit_stages $action
+[ $action != list_step ] || exit 0
+print_table
+exit $code

@@ -1,0 +1,135 @@
+# The stages of release-check.sh. Each calls "step NAME COMMAND..." for its steps, which run in the project's directory.
+# A step's function runs without "set -e". The caller sets suites and cases.
+
+stages=(readme promises cases trials conformance models fuzzers combined crash-only profiles soak mutants figures)
+
+# sim ARGUMENT...: the simulator.
+sim() { build_simulator_if_needed && find_dotnet && dotnet "$SIM_DLL" "$@"; }
+
+# in_clone COMMAND...: runs it in a new clone of the present commit, with a cluster directory of its own.
+in_clone() {
+  clone=$(mktemp -d "${TMPDIR:-/tmp}/bfs-clone-XXXXXX") || return
+  trap 'rm -rf -- "$clone"' EXIT
+  git clone -q . "$clone/project" && cd "$clone/project" && BFS_HOME=$clone/home "$@"
+}
+
+# mount_twice: what was written through ./mount.sh is there at the next mount.
+mount_twice() {
+  local drive=$clone/drive work code=0
+  for work in "cp -r" "diff -r"; do
+    ./mount.sh "$drive" && $work docs "$drive/docs" || code=1
+    ./mount.sh --unmount "$drive" || code=1
+  done
+  return $code
+}
+
+stage_readme() {
+  step mount in_clone mount_twice
+  # It begins with ./test.sh.
+  step ci in_clone .ci/run
+}
+
+stage_promises() {
+  step programs scripts/compatibility-trial.sh
+  step stored-drives ./test.sh --long --filter FullyQualifiedName~StoredClusterTests
+  step upgrades ./test.sh --long --filter FullyQualifiedName~UpgradeTests
+}
+
+stage_cases() {
+  local file name
+  [ -n "$cases" ] || { step all die "this stage needs --cases DIR"; return; }
+  for file in "$cases"/*/*.sh; do
+    name=${file#"$cases"/}
+    if [ -f "$file" ] && [ "$(head -c 2 "$file")" = '#!' ]; then step "${name%.sh}" bash "$file"; fi
+  done
+}
+
+stage_trials() {
+  local name
+  for name in privacy succession package systemd wine arm64 network monitoring kernel; do
+    step $name scripts/$name-trial.sh
+  done
+  step power-failures env BFS_TEST_POWER_FAILURES=20 ./test.sh --long --filter PowerLossTests
+  for name in btrfs xfs; do
+    step full-$name env BFS_TEST_FILE_SYSTEM=$name ./test.sh --long --filter FullDiskTests
+  done
+  step crash-only env BFS_TEST_CRASH_ONLY=3 ./test.sh --filter 'Category=Mounted&Category!=Long'
+}
+
+# with_suites COMMAND...
+with_suites() { [ -n "$suites" ] || die "this stage needs --suites DIR"; "$@"; }
+
+stage_conformance() {
+  step fsstress with_suites scripts/conformance-trial.sh fsstress "$suites/xfstests"
+  step pjdfstest with_suites scripts/conformance-trial.sh pjdfstest "$suites/pjdfstest"
+  step fsx with_suites scripts/fsx-trial.sh "$suites/xfstests/ltp/fsx"
+}
+
+stage_models() {
+  local model
+  for model in models/*.pml; do
+    model=$(basename "$model" .pml)
+    step "$model" scripts/check-models.sh --only "$model"
+  done
+}
+
+stage_fuzzers() {
+  local name
+  step messages sim fuzz
+  step ChunkFuzzTests ./test.sh --long --filter ChunkFuzzTests
+  for name in ConfinementFuzzTests FileServiceFuzzTests TreeModelTests; do
+    step $name env BFS_FUZZ_SEEDS=1-2000 ./test.sh --long --filter $name
+  done
+}
+
+# thousands PROFILE N: from 1 000 seeds on, a run also fails if a pair of features never met.
+thousands() {
+  local first
+  for first in $(seq 1 1000 $(($2 * 1000))); do
+    step "$first" sim seeds "$first" 1000 --profile "$1"
+  done
+}
+
+stage_combined() { thousands combined 20; }
+
+stage_crash_only() { thousands crash-only 2; }
+
+stage_profiles() {
+  local profile kind first=0
+  step common sim seeds 1 200
+  # The ranges of docs/internals/mount-simulation.md.
+  for kind in pages chunks encrypted encrypted-chunks; do
+    step mounts-$kind sim seeds $((first + 1)) 200 --profile mounts
+    first=$((first + 12000000))
+  done
+  for profile in $(sim profiles | grep -v -x -e combined -e crash-only -e mounts); do
+    step "$profile" sim seeds 1 200 --profile "$profile"
+  done
+}
+
+stage_soak() {
+  step coded-encrypted scripts/soak.sh --minutes 60 --data coded --encrypted --search
+  step copies scripts/soak.sh --minutes 20 --data copies
+  # On so small a drive the programs reuse freed space many times.
+  step reuse scripts/soak.sh --minutes 15 --data coded --size 384M --faults power
+  step concurrency scripts/soak.sh --minutes 30 --concurrency
+}
+
+# Each step builds the simulator anew, so it takes several mutants.
+stage_mutants() {
+  local batch
+  while read -r -a batch; do
+    step "${batch[0]}..${batch[-1]}" sim mutants --only "${batch[@]}"
+  done < <(sim mutants --list | xargs -r -n 12)
+}
+
+# The manual's own commands, so that its figures have no second recipe. Each writes a file of docs/figures.
+stage_figures() {
+  local command name
+  # Without -r, read joins a line that ends in a backslash to the next.
+  while read -a command; do
+    [[ ${command[*]} =~ ^\./bfs\ bench\ .*--json\ docs/figures/(.+)\.json$ ]] || continue
+    name=${BASH_REMATCH[1]}
+    step "$name" "${command[@]}"
+  done < <(cat docs/reference/performance.md docs/reference/scale.md)
+}
