@@ -18,19 +18,19 @@ internal static class FileBenchmark
         }
         IReadOnlyList<IFileSystemUnderTest> systems = SystemCatalog.Usable((candidates
             ?? SystemCatalog.All(settings.Quick, settings.EarlierRoot))
-            .Where(s => usable.Any(w => TakesPart(s.Name, w, run: 0))), settings, results);
+            .Where(s => usable.Any(w => TakesPart(s.Name, w, run: 0, settings))), settings, results);
         usable.ForEach(w => results.Note(w.Description));
         var failed = new HashSet<string>();
         (int Run, IFileSystemUnderTest[] Systems)[] turns = [.. Turns(systems, s => s.Name, runs).Where(t => t.Run == 0
             || !settings.Quick || t.Systems.Any(s => IsClose(s.Name)))];
-        int steps = turns.Sum(t => t.Systems.Sum(s => 1 + usable.Count(w => TakesPart(s.Name, w, t.Run))));
+        int steps = turns.Sum(t => t.Systems.Sum(s => 1 + usable.Count(w => TakesPart(s.Name, w, t.Run, settings))));
         Output.WithProgress(title, steps, onDone =>
         {
             foreach ((int run, IFileSystemUnderTest[] together) in turns)
             {
                 string names = string.Join(" and ", together.Select(s => s.Name).Order(StringComparer.Ordinal));
                 if (!failed.Contains(names)
-                    && Turn(together, run, usable, settings.Rounds, results, onDone) is { } problem)
+                    && Turn(together, run, usable, settings, results, onDone) is { } problem)
                 {
                     failed.Add(names);
                     results.Failed($"{title} on {names} failed: {problem}");
@@ -60,10 +60,13 @@ internal static class FileBenchmark
     /// <summary>These systems are close in speed. For the others, one turn is enough in quick runs.</summary>
     private static bool IsClose(string system) => system is SystemNames.Bfs or SystemNames.NoRep;
 
-    /// <summary>MooseFS takes part only in the tree workload, and CephFS in those with much data.</summary>
-    private static bool TakesPart(string system, IFileWorkload workload, int run) =>
+    /// <summary>
+    /// MooseFS takes part only in the tree workload. CephFS takes part in those with much data, unless it is named.
+    /// </summary>
+    private static bool TakesPart(string system, IFileWorkload workload, int run, BenchmarkSettings settings) =>
         workload.TakesPart(system, run) && (system != SystemNames.MooseFs || workload is TreeOfFiles)
-        && (system != SystemNames.CephFs || workload is SequentialFiles or FioJobs or RealTree or LossyLinks);
+        && (system != SystemNames.CephFs || settings.Systems is not null
+            || workload is SequentialFiles or FioJobs or RealTree or LossyLinks);
 
     private static bool IsUsable(IFileWorkload workload, Results results)
     {
@@ -78,8 +81,8 @@ internal static class FileBenchmark
     }
 
     /// <returns>What went wrong, or null.</returns>
-    private static string? Turn(IFileSystemUnderTest[] systems, int run, List<IFileWorkload> workloads, int? rounds,
-        Results results, Action<string> onDone)
+    private static string? Turn(IFileSystemUnderTest[] systems, int run, List<IFileWorkload> workloads,
+        BenchmarkSettings settings, Results results, Action<string> onDone)
     {
         try
         {
@@ -88,8 +91,8 @@ internal static class FileBenchmark
                 Array.ForEach(roots, r => onDone($"{r.System} has started"));
                 foreach (IFileWorkload workload in workloads)
                 {
-                    Measure(workload, [.. roots.Where(r => TakesPart(r.System, workload, run))], rounds, results,
-                        onDone);
+                    Measure(workload, [.. roots.Where(r => TakesPart(r.System, workload, run, settings))],
+                        settings.Rounds, results, onDone);
                     results.Keep();
                 }
                 Array.ForEach(systems, s => s.Report(results));

@@ -35,7 +35,8 @@ internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
         system is SystemNames.PassThrough or SystemNames.Bfs or SystemNames.BfsNoRings or SystemNames.NoRep
             or SystemNames.SyncVotes or SystemNames.BfsSlowDisk or SystemNames.SyncVotesSlowDisk
             or SystemNames.BfsEarlier or SystemNames.Plain or SystemNames.Encrypted or SystemNames.Gocryptfs
-        || (!cold && (system is SystemNames.MooseFs || SystemNames.Compared.Contains(system)));
+        || (!cold && system is SystemNames.BfsCoded or SystemNames.GlusterFs or SystemNames.MooseFs
+            or SystemNames.CephFs);
 
     public int Rounds => 5;
 

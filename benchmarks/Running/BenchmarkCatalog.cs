@@ -24,6 +24,14 @@ internal static class BenchmarkCatalog
 
     public static IReadOnlyList<Benchmark> All(Action<BenchmarkSettings, Results>[] protocolParts) =>
     [
+        new("overview", "The README's workloads beside NO-REP, GlusterFS and CephFS; takes about half an hour",
+            BenchmarkOptions.Systems | BenchmarkOptions.Rounds | BenchmarkOptions.Megabytes | BenchmarkOptions.NoQuick,
+            [OverviewBenchmark.Run, (_, results) => OverviewReport.AddRatios(results)])
+        {
+            Print = OverviewReport.Print,
+            PartNames = OverviewBenchmark.PartNames,
+            Systems = OverviewBenchmark.Systems,
+        },
         new("micro", "Latency, throughput and CPU time of the null service, BFS against NO-REP (§8.3)",
             BenchmarkOptions.Clients, [MicroBenchmark.Run]),
         new("model", "The performance model of chapter 7: its parameters, predictions beside measurements, other "

@@ -62,6 +62,17 @@ internal static class Charts
         return new Plot(model, FramePixels + (BarPixels * groups.Count * (model.Series.Count + 1)));
     }
 
+    /// <summary>Bars begin at 1 on a logarithmic scale, so that a ratio and its inverse are equally long.</summary>
+    public static Plot Ratios(string title, IReadOnlyList<BarGroup> groups)
+    {
+        Plot plot = Bars(title, "", "ratio (logarithmic)", groups, logarithmic: true);
+        foreach (BarSeries series in plot.Model.Series.OfType<BarSeries>())
+        {
+            series.BaseValue = 1;
+        }
+        return plot;
+    }
+
     /// <summary>The bars of a group are stacked, and its name has their sum.</summary>
     public static Plot StackedBars(string title, string groupTitle, string valueTitle, IReadOnlyList<BarGroup> groups)
     {

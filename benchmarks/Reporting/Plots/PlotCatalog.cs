@@ -7,7 +7,7 @@ internal static class PlotCatalog
     [
         .. MicroPlots.For(figures).Concat(ModelPlots.For(figures)).Concat(FilePlots.For(figures))
             .Concat(StatePlots.For(figures)).Append(Attacks(figures)).Concat(ProtocolReport.Plots(figures))
-            .Append(ScaleReport.Plot(figures)).OfType<Plot>(),
+            .Append(ScaleReport.Plot(figures)).Append(OverviewReport.Plot(figures)).OfType<Plot>(),
     ];
 
     private static Plot? Attacks(IReadOnlyList<Figure> figures)
