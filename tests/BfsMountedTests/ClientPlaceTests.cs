@@ -32,6 +32,40 @@ public sealed partial class ClientPlaceTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
+    public void A_restore_through_a_mount_of_a_subdirectory_changes_what_that_mount_shows()
+    {
+        const string Spoil = "for file in x a/x a/y b/x b/c/x; do echo new > $file; done";
+        string drive = Cluster.Start("--size", "64M", "--clients", "2").Mount();
+        Cluster.Work(drive, "mkdir -p a b/c; " + Spoil.Replace("new", "old", StringComparison.Ordinal));
+        Bfs("snapshot", "create", "one");
+        string part = Cluster.Mount("part", "-o", "subdir=a");
+        Bfs("client", "add", "--name", "runner", "--subdir", "b");
+        string client = $"{Cluster.Config.Clients.Single(one => one.IsConfined).Id.Value}";
+        string confined = Cluster.Mount("confined", "--client", client);
+
+        string Restored(params string[] arguments)
+        {
+            Cluster.Work(drive, Spoil);
+            Bfs(["snapshot", "restore", "one", .. arguments]);
+            return Cluster.Work(drive, "grep -l old x a/x a/y b/x b/c/x || true");
+        }
+
+        Assert.Equal("a/x\n", Restored($"{part}/x"));
+        Assert.Equal("a/x\na/y\n", Restored(part));
+        Assert.Equal("b/x\n", Restored($"{confined}/x", "--mount", confined));
+        Assert.Contains(" /b/c/x\n", Bfs("snapshot", "diff", "one", "--mount", confined));
+
+        Bfs("unmount", confined);
+        string both = Cluster.Mount("both", "--client", client, "-o", "subdir=c");
+        Assert.Equal("b/c/x\n", Restored($"{both}/x"));
+
+        Cluster.Work(drive, "mv a moved; mkdir a; sync .");
+        Assert.Contains("may show another directory now", Cluster.Bfs("snapshot", "restore", "one", part).Error);
+        Assert.Equal("", Cluster.Work(drive, "ls a"));
+    }
+
+    [Fact]
     [Trait("Category", "Long")]
     public void Five_times_as_many_clients_as_places_join_write_and_leave_and_the_state_does_not_grow()
     {

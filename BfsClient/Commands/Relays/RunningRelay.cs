@@ -14,8 +14,10 @@ internal sealed record RunningRelay(ClusterDirectory Directory, ClientId Client,
     private const string NotMounted = "(not yet mounted)";
 
     /// <summary>The name of the snapshot that it has mounted; null for the live drive.</summary>
-    public string? Snapshot => Options.Split(',').Select(option => option.Trim().Split('=', 2))
-        .LastOrDefault(option => option is ["snapshot", _])?[1];
+    public string? Snapshot => ValueOf("snapshot");
+
+    /// <summary>The option subdir, as it was typed; empty without it.</summary>
+    public string Subdirectory => ValueOf("subdir") ?? "";
 
     public ControlEndpoint Endpoint => ControlEndpoint.Of(Directory, Client, Pid);
 
@@ -52,6 +54,9 @@ internal sealed record RunningRelay(ClusterDirectory Directory, ClientId Client,
     /// <param name="error">Empty after a clean exit.</param>
     public static void RecordExit(ClusterDirectory directory, ClientId client, string mountPoint, string error) =>
         File.WriteAllText(StatusPath(directory, client), Note(mountPoint, error));
+
+    private string? ValueOf(string name) => Options.Split(',').Select(option => option.Trim().Split('=', 2))
+        .LastOrDefault(option => option.Length == 2 && option[0] == name)?[1];
 
     /// <summary>A line for each field. A line break within one is stored as NUL, which no path contains.</summary>
     private static string Note(params string[] fields) =>

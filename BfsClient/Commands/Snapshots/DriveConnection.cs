@@ -57,13 +57,13 @@ internal sealed class DriveConnection : IDisposable
     private OwnClient? _own;
     private bool _hasAnswered;
 
-    /// <param name="preferred">The mount to try first.</param>
+    /// <param name="preferred">The mount to try first, unless it is confined and another is not.</param>
     public DriveConnection(ClusterDirectory directory, ClientId? preferred = null)
     {
         (Directory, _config) = (directory, ClusterFile.Read(directory.ClusterFile));
         _mounts = [.. RunningRelay.All(directory, _config).Where(r => Path.IsPathRooted(r.MountPoint))];
-        _relays = new(_mounts.OrderBy(relay => relay.Client != preferred)
-            .ThenBy(relay => _config.FindClient(relay.Client) is { IsConfined: true })
+        _relays = new(_mounts.OrderBy(relay => _config.FindClient(relay.Client) is { IsConfined: true })
+            .ThenBy(relay => relay.Client != preferred)
             .ThenBy(relay => relay.Snapshot is not null)
             .ThenBy(relay => _config.FindClient(relay.Client) is { RootSquash: true } or { IsLimited: true }));
     }
@@ -72,6 +72,12 @@ internal sealed class DriveConnection : IDisposable
 
     /// <summary>Where this machine has the drive mounted.</summary>
     public IReadOnlyList<string> MountPoints => [.. _mounts.Select(relay => relay.MountPoint)];
+
+    /// <summary>The mounts whose directory of the drive is known.</summary>
+    public IReadOnlyList<DriveMount> Mounts => DriveMount.Of(_mounts, _config);
+
+    /// <summary>The directory to which the client that has answered is confined; empty if it is not.</summary>
+    public string Confinement { get; private set; } = "";
 
     public bool HasClientKey => ClientKeyFiles.Usable(Directory, _config).Length > 0;
 
@@ -109,11 +115,23 @@ internal sealed class DriveConnection : IDisposable
         return [.. calls.Select(call => call.Encode(caller))];
     }
 
+    /// <summary>A confined client takes its own directory for the root, so it cannot continue for another.</summary>
+    private ClientInfo Use(ClientInfo client)
+    {
+        if (_hasAnswered && client.Subdirectory != Confinement)
+        {
+            throw new CommandException("the mount that this command used has ended, and the next client sees another "
+                + "part of the drive. Mount it again; \"bfs snapshot list\" shows whether a request has arrived");
+        }
+        Confinement = client.Subdirectory;
+        return client;
+    }
+
     private RawReply[] Send(IReadOnlyList<DriveCall> calls, TimeSpan timeout)
     {
         for (; _relays.TryPeek(out RunningRelay? relay); _relays.Dequeue())
         {
-            byte[][] operations = Encode(calls, _config.FindClient(relay.Client)!);
+            byte[][] operations = Encode(calls, Use(_config.FindClient(relay.Client)!));
             try
             {
                 if (RelayControl.AskToInvoke(relay.Endpoint, operations, timeout) is { } replies)
@@ -133,6 +151,6 @@ internal sealed class DriveConnection : IDisposable
             }
         }
         _own ??= new OwnClient(Directory, _config);
-        return _own.Invoke(Encode(calls, _own.Client), timeout);
+        return _own.Invoke(Encode(calls, Use(_own.Client)), timeout);
     }
 }

@@ -31,6 +31,10 @@ internal sealed class DriveOptions : IOptionGroup
     public static string Resolve(string path) =>
         OperatingSystem.IsLinux() ? MountFinder.Resolve(path, MountPoints) : Path.GetFullPath(path);
 
+    /// <summary>Whether an absolute path leads onto a drive. Always false on Windows.</summary>
+    public static bool IsOnMount(string path) =>
+        MountPoints is [_, ..] mounted && MountFinder.Containing(Resolve(path), mounted) is not null;
+
     public Option[] Options => [_cluster, _mount];
 
     /// <param name="path">The command's argument; if it is on a drive, that is meant.</param>

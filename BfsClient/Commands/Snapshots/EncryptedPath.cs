@@ -23,8 +23,8 @@ internal static class EncryptedPath
                 + "machine with a grant."] : []);
             return path;
         }
-        string? mount =
-            drive.MountPoints.FirstOrDefault(point => Directory.Exists($"{point}/.snapshots/{source.Name}"));
+        string? mount = drive.Mounts.Where(one => one.Top.Length == 0).Select(one => one.MountPoint)
+            .FirstOrDefault(point => Directory.Exists($"{point}/.snapshots/{source.Name}"));
         if (mount is null || !OperatingSystem.IsLinux())
         {
             throw Refusal("no mount of the whole drive on Linux is here to encrypt its names");

@@ -5,7 +5,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Turns a path as people type it into the one that RestoreSnapshot takes.</summary>
-/// <param name="mountPoints">Of this drive.</param>
+/// <param name="mountPoints">Of this drive, where it is known which directory they show.</param>
 /// <param name="allMountPoints">Of all BFS drives on this machine.</param>
 /// <param name="resolve">Makes a path absolute.</param>
 internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyList<string> allMountPoints,
@@ -15,6 +15,13 @@ internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyLi
 
     /// <summary>Those of this drive's mount points that show another snapshot than the one to restore.</summary>
     public IReadOnlyList<string> OfOtherSnapshots { get; init; } = [];
+
+    /// <summary>By mount point, the directory of the drive that it shows; the root if it is not listed.</summary>
+    public IReadOnlyDictionary<string, string> Tops { get; init; } = new Dictionary<string, string>();
+
+    /// <summary>The mount point onto which a path leads; null if there is none.</summary>
+    public string? MountPointOf(string typed) =>
+        MountFinder.Containing(resolve(typed), mountPoints.Concat(allMountPoints));
 
     /// <summary>
     /// A path that leads onto the mounted drive means what it means to the shell. Any other begins at the drive's root.
@@ -29,19 +36,22 @@ internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyLi
             throw UsageError.Of("PATH is empty; leave it out to restore the whole drive");
         }
         string resolved = resolve(typed);
-        string? mountPoint = MountFinder.Containing(resolved, mountPoints.Concat(allMountPoints));
+        string? mountPoint = MountPointOf(typed);
         if (mountPoint is not null && !mountPoints.Contains(mountPoint))
         {
-            throw UsageError.Of($"{typed} is on {mountPoint}, which is not where this cluster's drive was mounted; "
-                + "name its cluster with --cluster, or give the path from the drive's root, beginning with a slash");
+            throw UsageError.Of($"{typed} is on {mountPoint}, which is not where this cluster's drive was mounted, "
+                + "or is a bind mount; name its cluster with --cluster, or give the path from the drive's root, "
+                + "beginning with a slash");
         }
         if (mountPoint is not null && OfOtherSnapshots.Contains(mountPoint))
         {
             throw UsageError.Of($"{typed} is on the mount of another snapshot, and a restore changes the live drive; "
                 + "give the path there");
         }
-        string[] names = [.. (mountPoint is null ? typed : resolved[Math.Min(mountPoint.Length, resolved.Length)..])
-            .Split(s_separators, StringSplitOptions.RemoveEmptyEntries).Where(name => name != ".")];
+        string fromRoot = mountPoint is null ? typed
+            : $"{Tops.GetValueOrDefault(mountPoint)}/{resolved[Math.Min(mountPoint.Length, resolved.Length)..]}";
+        string[] names =
+            [.. fromRoot.Split(s_separators, StringSplitOptions.RemoveEmptyEntries).Where(name => name != ".")];
         if (mountPoint is null && (names.Contains("..") || (names.Length == 0 && typed[0] == '.')))
         {
             throw UsageError.Of(

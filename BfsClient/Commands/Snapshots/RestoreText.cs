@@ -1,3 +1,4 @@
+using System.Text;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Snapshots;
@@ -15,11 +16,28 @@ internal static class RestoreText
         : $"needs up to {SnapshotText.Space(plan.NeededBlocks)}, and {SnapshotText.Space(plan.FreeBlocks)} are free";
 
     /// <summary>The command that undoes a restore, with the directories that it has created above the path.</summary>
-    public static string Undo(SnapshotList list, byte[] path)
+    public static string Undo(SnapshotList list, byte[] path) => Undo(list, path, DriveOptions.IsOnMount);
+
+    /// <param name="isOnMount">Whether a local path leads onto a mount, where it would name another file.</param>
+    public static string Undo(SnapshotList list, byte[] path, Func<string, bool> isOnMount)
     {
         ReadOnlySpan<byte> undone = path.AsSpan(0, list.Report?.Plan.UndoPathBytes ?? path.Length);
-        return $"bfs snapshot restore {SnapshotText.NameOf(list, list.Restore.Undo)}"
-            + (undone.IsEmpty ? "" : $" {RawPath.Quoted(undone)}");
+        string name = SnapshotText.NameOf(list, list.Restore.Undo);
+        if (undone.IsEmpty)
+        {
+            return $"bfs snapshot restore {name}";
+        }
+        if (!isOnMount("/" + Encoding.UTF8.GetString(undone)))
+        {
+            return $"bfs snapshot restore {name} {RawPath.Quoted(undone)}";
+        }
+        if (list.IsHidden)
+        {
+            return $"bfs snapshot restore {name} PATH, where PATH leads through a mount to the drive's "
+                + RawPath.Quoted(undone);
+        }
+        byte[] inSnapshot = [.. Encoding.UTF8.GetBytes($".snapshots/{name}/"), .. undone];
+        return $"bfs snapshot restore {name} {RawPath.Quoted(inSnapshot)}";
     }
 
     /// <summary>A line for each thing that the restore cannot bring back.</summary>

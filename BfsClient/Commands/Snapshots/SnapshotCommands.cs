@@ -111,6 +111,11 @@ internal static class SnapshotCommands
                 diff = new TreeDiff(drive.Invoke);
                 diff.Run(list.Named(parsed.GetValue(from)!).Root,
                     parsed.GetValue(to) is { } name ? list.Named(name).Root : FileHandle.Root);
+                if (drive.Confinement.Length > 0)
+                {
+                    Output.Warn($"bfs: the paths begin at /{UserText.Of(drive.Confinement)}, to which this client is "
+                        + "confined");
+                }
             }
             Print(diff.Differences, parsed.GetValue(json));
             diff.Denied.ForEach(path => Output.Warn($"bfs: {path}: you may not read it, so it was not compared"));

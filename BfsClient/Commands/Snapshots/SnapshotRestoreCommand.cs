@@ -72,13 +72,12 @@ internal static class SnapshotRestoreCommand
         var snapshots = new DriveSnapshots(drive.Invoke);
         SnapshotList list = snapshots.Ask();
         SnapshotInfo source = list.Named(name);
-        var paths = new RestorePath(drive.MountPoints, DriveOptions.MountPoints,
-            given => DriveOptions.Resolve(RawPath.InWorkingDirectory(given)))
+        if (drive.Confinement.Length > 0)
         {
-            OfOtherSnapshots = drive.MountPointsOfSnapshotsBut(source.Name),
-        };
-        string path = typed is null ? ""
-            : EncryptedPath.Translate(drive, source, paths.Parse(typed, list.IsHidden ? null : source.Name), caution);
+            throw new CommandException($"this client is confined to /{UserText.Of(drive.Confinement)}, and cannot "
+                + "restore. Use a client that is not confined, and give PATH from the drive's root");
+        }
+        string path = typed is null ? "" : Place(drive, list, source, typed, caution);
         if (snapshots.Report() is null)
         {
             CheckWithoutPlan(drive, source, path, caution);
@@ -98,6 +97,29 @@ internal static class SnapshotRestoreCommand
         });
         uint undo = snapshots.BeginRestore(source, path, OptionsFor(source, caution));
         Conclude(snapshots.AwaitRestore(undo, interrupt.Token), source, RawPath.Encode(path), json);
+    }
+
+    /// <returns>The path from the drive's root, in stored names.</returns>
+    private static string Place(DriveConnection drive, SnapshotList list, SnapshotInfo source, string typed,
+        Caution caution)
+    {
+        IReadOnlyList<DriveMount> mounts = drive.Mounts;
+        var paths = new RestorePath([.. mounts.Select(one => one.MountPoint)],
+            [.. DriveOptions.MountPoints, .. drive.MountPoints],
+            given => DriveOptions.Resolve(RawPath.InWorkingDirectory(given)))
+        {
+            OfOtherSnapshots = drive.MountPointsOfSnapshotsBut(source.Name),
+            Tops = mounts.ToDictionary(one => one.MountPoint, one => one.Top),
+        };
+        string path =
+            EncryptedPath.Translate(drive, source, paths.Parse(typed, list.IsHidden ? null : source.Name), caution);
+        string? mountPoint = paths.MountPointOf(typed);
+        if (mounts.FirstOrDefault(one => one.MountPoint == mountPoint) is { } mount
+            && (list.IsHidden || mount.Top.Split('/')[0] != ".snapshots"))
+        {
+            mount.RequireInPlace(drive, path);
+        }
+        return path;
     }
 
     /// <summary>A path that the snapshot lacks may be a mistake, unless a restore that created it is undone.</summary>

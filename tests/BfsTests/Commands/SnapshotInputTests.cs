@@ -1,7 +1,9 @@
 using BfsClient.Commands;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Relays;
 using BfsClient.Commands.Snapshots;
 using BfsCore.FileProtocol;
+using BfsCore.Hosting;
 
 namespace BfsTests.Commands;
 
@@ -45,6 +47,37 @@ public sealed class SnapshotInputTests
     public void An_ambiguous_path_is_refused(string directory, string typed, string message) => Assert.Contains(message,
         Assert.Throws<CommandException>(() => PathsIn(directory).Parse(typed, "monday")).Message,
         StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("/m", "a/b")]
+    [InlineData("x", "a/b/x")]
+    [InlineData(".snapshots/monday", "a/b/.snapshots/monday")]
+    [InlineData("/x", "x")]
+    public void A_path_on_a_mount_begins_at_the_mounted_directory(string typed, string path)
+    {
+        var paths = new RestorePath(["/m"], ["/m"], given => Path.GetFullPath(given, "/m"))
+        {
+            Tops = new Dictionary<string, string> { ["/m"] = "a/b" },
+        };
+
+        Assert.Equal(path, paths.Parse(typed, "monday"));
+    }
+
+    [Theory]
+    [InlineData("0:51", "0:51 / /m", true)]
+    [InlineData("", "0:51 / /m", true)]
+    [InlineData("0:51", "0:51 /a /other", true)]
+    [InlineData("0:51", "0:51 /a /m", false)]
+    [InlineData("", "0:51 /a /m", false)]
+    [InlineData("0:51", "0:52 / /m", false)]
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
+    public void A_mount_below_a_bind_mount_or_another_drive_is_not_visible(string device, string later, bool isVisible)
+    {
+        var relay = new RunningRelay(new ClusterDirectory("/nonexistent"), default, 1, "/m", "", device);
+        string[] table = ["98 28 0:51 / /m rw - fuse.bfs bfs rw", $"99 98 {later} rw - fuse.bfs bfs rw", ""];
+
+        Assert.Equal(isVisible, DriveMount.IsVisible(relay, table));
+    }
 
     [Fact]
     public void A_real_directory_named_snapshots_can_be_restored() =>

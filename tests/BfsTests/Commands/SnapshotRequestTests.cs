@@ -223,6 +223,8 @@ public sealed class SnapshotRequestTests : IDisposable
         Assert.Equal(1, list.Report!.Plan.Created);
         Assert.Empty(Diff(taken.Root, s_root).Differences);
         Assert.EndsWith(@" $'/caf\351'", RestoreText.Undo(list, name), StringComparison.Ordinal);
+        // Where that is also a local path onto a mount, the hint must not be read as one.
+        Assert.Matches(@" \$'/\.snapshots/[^/]+/caf\\351'$", RestoreText.Undo(list, name, _ => true));
     }
 
     [Fact]
