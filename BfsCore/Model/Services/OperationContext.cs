@@ -26,6 +26,9 @@ public readonly record struct OperationContext(ClientId Client, long TimeNanos, 
     /// <inheritdoc cref="ExecutionContext.SpaceLimit"/>
     public long? SpaceLimit { get; init; }
 
+    /// <inheritdoc cref="ExecutionContext.Rights"/>
+    public ClientInfo? Rights { get; init; }
+
     /// <inheritdoc cref="ExecutionContext.Clients"/>
     public IReadOnlyList<ClientInfo>? Clients { get; init; }
 
@@ -50,6 +53,7 @@ public readonly record struct OperationContext(ClientId Client, long TimeNanos, 
         new(context.Client, context.TimeNanos, context.ReadOnly, context.ResultPages, context.Parts)
         {
             SpaceLimit = context.SpaceLimit,
+            Rights = context.Rights,
             Clients = context.Clients,
             Version = context.Version,
             ClockNanos = context.ClockNanos,
@@ -60,6 +64,7 @@ public readonly record struct OperationContext(ClientId Client, long TimeNanos, 
         new(context.Client, context.TimeNanos, context.ReadOnly, context.ResultPages, context.Parts)
         {
             SpaceLimit = context.SpaceLimit,
+            Rights = context.Rights,
             Clients = context.Clients,
             Version = context.Version,
             ClockNanos = context.ClockNanos,
