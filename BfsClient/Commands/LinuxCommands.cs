@@ -39,15 +39,20 @@ internal static class LinuxCommands
         ]
         : s_names.Select(Missing);
 
+    /// <summary>Encrypting and rewriting may need a grant, which no replica's machine should have.</summary>
+    internal static string Advice(string name) => name is "encryption" or "rewrite"
+        ? $"use \"bfs {name}\" on a Linux client that has the drive mounted. For encrypted directories, choose one "
+            + "that runs no replica; \"bfs key --fingerprint\" here shows the fingerprint to compare for a grant"
+        : $"replicas run on Linux: use \"bfs {name}\" on one of their machines";
+
     private static Command Missing(string name)
     {
-        var command = new Command(name, "Only on Linux, where replicas run")
+        var command = new Command(name, "Only on Linux")
         {
             TreatUnmatchedTokensAsErrors = false,
             Hidden = true,
         };
-        command.SetAction(int (_) => throw UsageError.Of(
-            $"replicas run on Linux: use \"bfs {name}\" on one of their machines"));
+        command.SetAction(int (_) => throw UsageError.Of(Advice(name)));
         return command;
     }
 }

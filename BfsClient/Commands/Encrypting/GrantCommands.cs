@@ -147,7 +147,7 @@ internal static class GrantCommands
     private static void Confirm(Grantee grantee)
     {
         Console.Error.Write($"The key of {grantee.Name} has the fingerprint {grantee.FingerprintText}. Does \"bfs "
-            + "encryption list\" show the same on that machine? [y/N] ");
+            + "key --fingerprint\" show the same on that machine? [y/N] ");
         if (Console.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
         {
             throw new CommandException("nothing was changed");

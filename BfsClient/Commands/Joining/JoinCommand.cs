@@ -3,6 +3,7 @@ using BfsClient.Commands.Machine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
+using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
@@ -40,19 +41,47 @@ internal static class JoinCommand
 
     public static Command Key()
     {
+        Option<bool> fingerprint = new("--fingerprint")
+        {
+            Description = "Make no key: print the fingerprint of each client key that this machine has, to compare "
+                + "for a grant",
+        };
         Command command = new Command("key", "Print the public key with which this machine can join a cluster without "
-            + "an invitation. It stays the same until \"bfs join\" has used it.") { Cli.ClusterOption() }
+            + "an invitation. It stays the same until \"bfs join\" has used it.") { fingerprint, Cli.ClusterOption() }
             .WithExamples("""
             bfs key
+            bfs key --fingerprint
             """);
         command.SetAction(parsed =>
         {
+            if (parsed.GetValue(fingerprint))
+            {
+                PrintFingerprints(Cli.Directory(parsed));
+                return;
+            }
             byte[] key = new OfflineJoin(Cli.Directory(parsed)).MakeKey();
             Output.Say(PublicKeyText.Of(key));
             Output.Warn($"its fingerprint is {PublicKeyText.Fingerprint(key)}. Give the key to the administrator, for "
                 + "\"bfs client add\", \"bfs replica replace\" or \"bfs cluster create\" with --public-key");
         });
         return command;
+    }
+
+    /// <summary>From the key files, since others decide which keys the cluster file has.</summary>
+    private static void PrintFingerprints(ClusterDirectory directory)
+    {
+        ClientInfo[] clients = [.. ClientKeyFiles.Usable(directory, ClusterFile.Read(directory.ClusterFile))
+            .Where(client => client.Owner is null)];
+        if (clients.Length == 0)
+        {
+            throw new CommandException($"{directory.Keys}: there is no client's key that you may read. Run this as "
+                + "the user who mounts the drive, after \"bfs join\"");
+        }
+        foreach (ClientInfo client in clients)
+        {
+            byte[] key = KeyFiles.ReadPublic(ClientKeyFiles.PathOf(directory, client));
+            Output.Say($"{PublicKeyText.Fingerprint(key)}  client {client.Id.Value} \"{UserText.Of(client.Name)}\"");
+        }
     }
 
     private static void Join(ClusterDirectory directory, string[] words, Placement placement, Caution caution)

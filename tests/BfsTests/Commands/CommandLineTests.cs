@@ -201,6 +201,12 @@ public sealed partial class CommandLineTests : IDisposable
             error.Split('\n').SingleOrDefault(one => one.StartsWith("Did you", StringComparison.Ordinal)));
     }
 
+    [Theory]
+    [InlineData("encryption")]
+    [InlineData("rewrite")]
+    public void Windows_users_are_not_sent_to_a_replica_for_a_command_that_needs_a_grant(string name) =>
+        Assert.Contains("runs no replica", LinuxCommands.Advice(name), StringComparison.Ordinal);
+
     [Fact]
     public void The_manual_page_has_all_that_the_help_has()
     {
