@@ -42,6 +42,8 @@ add_docs() {
     grep -vE '/(library|performance|comparison)\.md')
   there=$(sed 's|.*/||; s/\.md$//' <<<"$pages" | paste -sd '|')
   mkdir -p "$folder"/docs/{guide,operate,reference}
+  # For privacy.md. Not executable, as documentation: the packages do not depend on Python.
+  install -m 644 "$BFS_ROOT/scripts/decrypt-archive.py" "$folder/docs/"
   for page in $pages; do
     # What stands in brackets for the link alone goes with it.
     sed -Ez "s/\]\((([a-z.]+\/)*($there))\.md/](\1.there/g

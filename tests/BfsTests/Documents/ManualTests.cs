@@ -22,6 +22,17 @@ public sealed partial class ManualTests
             """));
     }
 
+    [Fact]
+    public void The_packages_have_the_script_that_decrypts_an_archive()
+    {
+        using var temp = new TempDirectory();
+
+        Assert.Equal("644\n", Shell.Run(temp.Path, $$"""
+            BFS_ROOT='{{Repository.Root}}'; . "$BFS_ROOT/scripts/package-linux.sh"; add_docs .
+            cmp "$BFS_ROOT/scripts/decrypt-archive.py" docs/decrypt-archive.py; stat -c %a docs/decrypt-archive.py
+            """));
+    }
+
     /// <summary>A copy that read the holes would not end.</summary>
     [Fact]
     public void The_recipe_for_a_move_skips_the_holes_and_keeps_the_reserve()
