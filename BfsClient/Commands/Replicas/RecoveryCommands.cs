@@ -21,7 +21,8 @@ internal static class RecoveryCommands
     {
         Option<bool> force = new("--force")
         {
-            Description = "Recover it even if another replica is recovering or missing; the drive may hang meanwhile"
+            Description = "Recover it even if another replica is recovering or missing, or the others have too few "
+                + "fragments of large files; the drive may hang meanwhile"
         };
         var command = new Command("recover", "Recover one of this machine's replicas: restart it with verified program "
             + "files and new keys, then check and repair all of its state while it serves. The drive stays usable. "

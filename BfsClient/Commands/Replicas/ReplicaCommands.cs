@@ -78,8 +78,9 @@ internal static class ReplicaCommands
         PublicKeyOption publicKey = new();
         GuardOptions guard = new();
         Command command = new Command("replace", "Put another machine in a replica's place, with a new key, while the "
-            + "drive is in use. The machine before counts no more. Needs --force if the host looks wrong, or if the "
-            + "drive would stop.") { id, host, port, keep, publicKey, guard, Cli.ClusterOption() }.WithExamples("""
+            + "drive is in use. The previous machine is no longer a member. Needs --force if the host looks wrong, or "
+            + "if the drive would stop.") { id, host, port, keep, publicKey, guard, Cli.ClusterOption() }
+            .WithExamples("""
             bfs replica replace 3 --host e.example --dry-run
             bfs replica replace 3 --host e.example --public-key bfs-key-...
             """);

@@ -65,8 +65,8 @@ public sealed record MountOptions
     internal LogLevel? LogLevel { get; init; }
 
     /// <summary>
-    /// Ignored options of fstab: those for other programs, those that state a default, and those for encrypted files,
-    /// of which there are none.
+    /// Ignored options of fstab: those for other programs, those that state a default, and inlinecrypt, which is for
+    /// the kernel's encryption and not for the drive's.
     /// </summary>
     private static readonly HashSet<string> s_ignored =
     [

@@ -62,6 +62,10 @@ public sealed class ScheduleTests
         Assert.Equal(faults, string.Join(' ', SoakOptions.Parse(arguments.Split(' ')).Faults.Select(f => f.Name())));
 
     [Fact]
+    public void The_usage_names_the_fault_visit() =>
+        Assert.Contains($" {Fault.Visit.Name()} ", SoakOptions.Usage, StringComparison.Ordinal);
+
+    [Fact]
     public void Faults_can_be_left_out() => Assert.Equal([Fault.Full, Fault.Clock],
         Enum.GetValues<Fault>().Except(SoakOptions.Parse(["--faults", "no-clock,no-full"]).Faults));
 

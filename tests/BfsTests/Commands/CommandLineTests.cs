@@ -208,6 +208,10 @@ public sealed partial class CommandLineTests : IDisposable
         Assert.Contains("runs no replica", LinuxCommands.Advice(name), StringComparison.Ordinal);
 
     [Fact]
+    public void The_help_of_recover_says_that_force_overrides_the_guard_on_fragments() =>
+        Assert.Contains("fragments", Run("recover", "--help").Output, StringComparison.Ordinal);
+
+    [Fact]
     public void The_manual_page_has_all_that_the_help_has()
     {
         string page = Run("manual-page").Output.Replace("\\-", "-", StringComparison.Ordinal);
