@@ -45,11 +45,13 @@ CUT
 product=(BfsCore BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props Directory.Build.targets
   Directory.Packages.props packaging)
 
+product_is_at() { git diff --quiet "$1" -- "${product[@]}" 2>/dev/null; }
+
 # present_commit: with a plus sign if the product has uncommitted changes.
 present_commit() {
   local commit
   commit=$(git rev-parse --short=8 HEAD 2>/dev/null) || commit=unknown
-  git diff --quiet HEAD -- "${product[@]}" 2>/dev/null || commit+=+
+  product_is_at HEAD || commit+=+
   say "$commit"
 }
 
@@ -129,7 +131,7 @@ print_table() {
     "stage_${stage//-/_}"
     shown=""
     for commit in $(printf '%s\n' "${!commits[@]}" | sort); do
-      git diff --quiet "$commit" -- "${product[@]}" 2>/dev/null || commit+='*' outdated=yes
+      product_is_at "$commit" || commit+='*' outdated=yes
       shown+="$commit "
     done
     printf "$row" "$stage" $steps $passed $failed $((steps - passed - failed)) $(((total_seconds + 30) / 60)) "$shown|"

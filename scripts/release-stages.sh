@@ -1,5 +1,5 @@
 # The stages of release-check.sh. Each calls "step NAME COMMAND..." for its steps, which run in the project's directory.
-# A step's function runs without "set -e". The caller sets suites and cases.
+# A step's function runs without "set -e". release-check.sh sets results, suites and cases.
 
 stages=(readme promises cases trials conformance models fuzzers combined crash-only profiles soak mutants figures)
 
@@ -44,9 +44,24 @@ stage_cases() {
   done
 }
 
+# with_packages SCRIPT: gives it the packages for this machine, which take minutes to make and serve two trials.
+with_packages() {
+  local packages=$results/packages native=linux-x64
+  [ "$(uname -m)" = x86_64 ] || native=linux-arm64
+  if ! product_is_at "$(cat "$packages.commit" 2>/dev/null)"; then
+    rm -rf -- "$packages" "$packages.commit"
+    scripts/package.sh --output "$packages" $native tool || return
+    present_commit >"$packages.commit"
+  fi
+  "$1" --packages "$packages"
+}
+
 stage_trials() {
   local name
-  for name in privacy succession package systemd wine arm64 network monitoring kernel; do
+  for name in package systemd; do
+    step $name with_packages scripts/$name-trial.sh
+  done
+  for name in privacy succession wine arm64 network monitoring kernel; do
     step $name scripts/$name-trial.sh
   done
   step power-failures env BFS_TEST_POWER_FAILURES=20 ./test.sh --long --filter PowerLossTests

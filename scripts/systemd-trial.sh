@@ -91,6 +91,22 @@ new_cluster() {
   no_schedule
 }
 
+# check_and_rescue: from copies of the stopped replicas' directories, as if on other disks.
+check_and_rescue() {
+  local has_file='cd; {}; tar -xOf *.tar --wildcards "*file" | grep kept; rm *.tar'
+  check 'sudo install -d -o you /mnt/old-disk /mnt/a /mnt/c'
+  doc 'tar -S' '{} -cC ~/.bfs replica-2 | tar -xC /mnt/old-disk'
+  check 'cp -a ~/.bfs/replica-0 /mnt/a; cp -a ~/.bfs/replica-2 /mnt/c'
+  doc 'bfs fsck /mnt/*'
+  doc 'bfs rescue /mnt/old-disk/*' "$has_file"
+  doc 'bfs rescue /mnt/a/*' "$has_file"
+  doc 'bfs rescue 2 --snapshot *' "$has_file"
+  doc 'bfs rescue 2 --output - *' 'cd; mkdir restored; {}; grep kept restored/file'
+  check 'bfs rescue 2 --output - 2>~/printed >/dev/null; grep -o -m1 "batch [0-9][0-9]*" ~/printed | cut -d" " -f2 >~/batch'
+  doc 'bfs fsck DIR --through BATCH' 'bfs fsck /mnt/old-disk/replica-2 --through $(head -1 ~/batch)'
+  check 'sudo rm -r /mnt/old-disk /mnt/a /mnt/c ~/restored'
+}
+
 part_one() {
   doc 'bfs cluster init'
   no_schedule
@@ -111,11 +127,15 @@ part_one() {
   doc 'bfs cluster set'
   said watchdogSeconds
   # A lost disk.
-  check 'bfs replica stop 2; rm -r ~/.bfs/replica-2'
+  doc 'bfs replica stop N' '{}; rm -r ~/.bfs/replica-2'
   doc 'bfs replica start N'
   check 'bfs status --wait 600'
+  doc 'bfs cluster resize' '{} 17G'
+  check 'bfs snapshot create before-upgrade'
+  doc 'bfs fsck'
   doc 'bfs unmount ~/bfs'
   doc 'bfs cluster stop'
+  check_and_rescue
 
   check 'cd ~/.bfs/replica-2; mkdir -p evidence/state-20260517-112233; cp -a state.* evidence/state-20260517-112233'
   check 'bfs cluster start'
