@@ -41,8 +41,8 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             () => _calls.ReadAsync(Thread, file, OffsetOf(first), count, isSendfile));
         for (int record = first; record <= last && !data.Failed; record++)
         {
-            File.CheckRead(new FileRead(opening, Held, began, call, TrustsPages: isSendfile), record,
-                ValueAt(data.Value, OffsetOf(record) - OffsetOf(first)));
+            CheckRecord(new FileRead(opening, Held, began, call, TrustsPages: isSendfile), record, data.Value,
+                OffsetOf(record) - OffsetOf(first));
         }
     }
 
@@ -54,7 +54,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         {
             File.CheckAppended(new FileRead(opening, null, began, "read"),
                 [.. Enumerable.Range(0, data.Value.Length / _scenario.RecordBytes)
-                    .Select(i => ValueAt(data.Value, i * _scenario.RecordBytes))]);
+                    .Select(i => ValueAt(data.Value, i * _scenario.RecordBytes, _scenario.RecordBytes))]);
         }
     }
 
@@ -66,8 +66,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             () => _calls.LoadAsync(Thread, file, OffsetOf(record), _scenario.RecordBytes))).Outcome);
         if (data.Error is Errno.Ok or FileCalls.BehindEnd)
         {
-            File.CheckRead(new FileRead(opening, Held, began, "a map", TrustsPages: true), record,
-                ValueAt(data.Value ?? [], 0));
+            CheckRecord(new FileRead(opening, Held, began, "a map", TrustsPages: true), record, data.Value ?? [], 0);
         }
     }
 
@@ -178,13 +177,28 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         return record;
     }
 
-    private long ValueAt(byte[] data, long offset)
+    /// <summary>A write to an encrypted file is atomic only within a block, so each part is checked alone.</summary>
+    /// <param name="offset">Of the record in the data.</param>
+    private void CheckRecord(FileRead read, int record, byte[] data, long offset)
+    {
+        List<long> values = [];
+        for (int at = 0, bytes; at < _scenario.RecordBytes; at += bytes)
+        {
+            int toBorder = EncryptedBlocks.PlainBytes - (int)((OffsetOf(record) + at) % EncryptedBlocks.PlainBytes);
+            bytes = _scenario.IsEncrypted ? Math.Min(toBorder, _scenario.RecordBytes - at) : _scenario.RecordBytes;
+            values.Add(ValueAt(data, offset + at, bytes));
+        }
+        foreach (long value in values.Distinct())
+        {
+            File.CheckRead(read, record, value);
+        }
+    }
+
+    private long ValueAt(byte[] data, long offset, int bytes)
     {
         ReadOnlySpan<byte> record = data.AsSpan((int)Math.Min(offset, data.Length));
-        ReadOnlySpan<long> words = MemoryMarshal.Cast<byte, long>(record[..Math.Min(record.Length,
-            _scenario.RecordBytes)]);
-        SimulationException.Require(
-            record.IsEmpty || (record.Length >= _scenario.RecordBytes && !words.ContainsAnyExcept(words[0])),
+        ReadOnlySpan<long> words = MemoryMarshal.Cast<byte, long>(record[..Math.Min(record.Length, bytes)]);
+        SimulationException.Require(record.IsEmpty || (record.Length >= bytes && !words.ContainsAnyExcept(words[0])),
             $"a record is torn: {process}, {File}");
         return record.IsEmpty ? 0 : words[0];
     }

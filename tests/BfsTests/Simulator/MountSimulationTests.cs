@@ -38,6 +38,12 @@ public sealed class MountSimulationTests
         SeedSearch.Find(24000003, "a power failure that undoes writes", seed =>
             Run(seed).Tally is var tally && tally["operation WriteBlocks"] > 0 && tally["rollbacks"] > 0);
 
+    /// <summary>In this seed a mount reads a record of which another has written only the first block.</summary>
+    [Fact]
+    [Trait("Category", "Long")]
+    public void Encrypted_files_with_chunks_keep_the_guarantees() =>
+        Assert.True(Run(36000004).Tally["operation ReadMasked"] > 0);
+
     [Fact]
     [Trait("Category", "Long")]
     public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
