@@ -144,6 +144,18 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
             cat new
             """));
 
+    [Theory]
+    [Trait("Category", "Long")]
+    [InlineData("for-json", "--json")]
+    [InlineData("for-pipe", "| cat")]
+    public void A_restore_whose_output_is_for_a_program_does_not_ask(string name, string ending) =>
+        Assert.Equal("gone\n", Cluster.Work(Drive, $"""
+            {s_bfs}
+            export -f bfs; bfs snapshot create {name} &> /dev/null; echo new > after-{name}
+            echo n | SHELL=/bin/bash script -qc 'bfs snapshot restore {name} {ending}' /dev/null > /dev/null
+            cat after-{name} 2> /dev/null || echo gone
+            """));
+
     [Fact]
     [Trait("Category", "Long")]
     public void The_printed_undo_removes_a_path_that_is_not_utf_8() =>

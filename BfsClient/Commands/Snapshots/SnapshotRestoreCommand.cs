@@ -55,8 +55,10 @@ internal static class SnapshotRestoreCommand
             using DriveConnection drive = options.Connect(parsed, typed);
             if (parsed.GetValue(name) is { } source)
             {
+                // A program that reads the output may have been written for 1.1.0, which never asked.
+                bool hasPerson = !Console.IsInputRedirected && !Console.IsOutputRedirected && !parsed.GetValue(json);
                 Restore(drive, source, typed, new Caution(parsed.GetValue(dryRun), parsed.GetValue(force)),
-                    asks: !parsed.GetValue(yes) && !Console.IsInputRedirected, parsed.GetValue(json));
+                    asks: hasPerson && !parsed.GetValue(yes), parsed.GetValue(json));
             }
             else
             {
