@@ -24,7 +24,12 @@ public sealed record Mutant(string Name, string Protection, string Source, strin
     /// <summary>Without the protection the system stops; else only a violation of safety counts as found.</summary>
     public bool Stops { get; init; }
 
-    /// <summary>Why no seed is expected to find it; null for those that must be found.</summary>
+    /// <summary>
+    /// "ClassName.Method_name" of a test in BfsTests that must fail without the protection; no seeds are tried then.
+    /// </summary>
+    internal string? Test { get; init; }
+
+    /// <summary>Why the protection is redundant, so that nothing can fail; null for those that must be found.</summary>
     public string? Survives { get; init; }
 
     /// <summary>Where a protection is in two places, the other one; in the same library.</summary>

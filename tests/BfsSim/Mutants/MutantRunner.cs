@@ -4,40 +4,51 @@ using System.Globalization;
 namespace BfsSim.Mutants;
 
 /// <summary>
-/// Tests the tests: removes one protection after the other and looks whether seeds find the violation. A protection
-/// that can go without a seed that fails is one that nobody watches over.
+/// Tests the tests: removes one protection after the other and looks whether seeds, or the test that the mutant names,
+/// find the violation. A protection that can go without a failure is one that nobody watches over.
 /// </summary>
-internal sealed class MutantRunner(MutantWorkspace workspace, MutantReport report, int? seeds, int jobs,
-    TextWriter output)
+internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, MutantReport report, int? seeds,
+    int jobs, TextWriter output)
 {
     private const int FirstSeed = 1;
     private const int LongestFailure = 100;
 
+    /// <summary>Prints the names that <see cref="Run"/> would try.</summary>
+    public static int List(IReadOnlyList<string> only, TextWriter output)
+    {
+        if (Choose(only, output) is not { } chosen)
+        {
+            return 2;
+        }
+        chosen.ForEach(mutant => output.WriteLine(mutant.Name));
+        return 0;
+    }
+
     /// <param name="only">Names to run, or none for all that must be found.</param>
     /// <param name="seeds">Instead of the number that each mutant states.</param>
-    /// <returns>The exit code: 0 when every mutant was found that is not expected to survive.</returns>
+    /// <returns>The exit code: 0 when every mutant compiled, and was found unless it is expected to survive.</returns>
     public static int Run(IReadOnlyList<string> only, int? seeds, int jobs, TextWriter output)
     {
-        List<Mutant> chosen =
-            [.. MutantList.All.Where(m => only.Count == 0 ? m.Survives is null : only.Contains(m.Name))];
-        if (only.FirstOrDefault(name => !chosen.Exists(m => m.Name == name)) is { } unknown)
+        if (Choose(only, output) is not { } chosen)
         {
-            output.WriteLine(
-                $"no mutant is called {unknown}; there are {string.Join(", ", MutantList.All.Select(m => m.Name))}");
             return 2;
         }
         string sources = MutantWorkspace.FindSources();
-        using var workspace = new MutantWorkspace(sources);
-        var report = new MutantReport(Path.Combine(sources, "tests", "BfsSim", "Mutants", "findings.md"));
-        var runner = new MutantRunner(workspace, report, seeds, jobs, output);
+        string[] named = [.. chosen.Select(m => m.Test).OfType<string>().Distinct()];
+        if (MutantWorkspace.MissingBuild(sources, named.Length > 0) is { } advice)
+        {
+            output.WriteLine(advice);
+            return 2;
+        }
+        using var workspace = new MutantWorkspace(sources, named.Length > 0);
+        var report = new MutantReport(sources);
+        var runner = new MutantRunner(workspace, new UnitTests(workspace.Tests, named), report, seeds, jobs, output);
         int unexpected = 0;
         foreach (Mutant mutant in chosen)
         {
             var clock = Stopwatch.StartNew();
-            Finding? finding = runner.Find(mutant);
-            report.Note(mutant, finding);
-            unexpected += finding is null && mutant.Survives is null ? 1 : 0;
-            string result = finding is null ? "SURVIVED" : $"seed {finding.Seed}: {finding.Failure}";
+            (bool isExpected, string result) = runner.Try(mutant);
+            unexpected += isExpected ? 0 : 1;
             output.WriteLine($"{mutant.Name} ({clock.Elapsed.TotalSeconds:F0} s): {result}");
         }
         output.WriteLine($"{report.Found} of {MutantList.All.Count} found; of the {chosen.Count} that were run, "
@@ -45,19 +56,55 @@ internal sealed class MutantRunner(MutantWorkspace workspace, MutantReport repor
         return unexpected == 0 ? 0 : 1;
     }
 
-    /// <summary>A seed that fails without the protection, and not with it; first the one that did so last.</summary>
-    private Finding? Find(Mutant mutant)
+    /// <returns>Null if a name is unknown.</returns>
+    private static List<Mutant>? Choose(IReadOnlyList<string> only, TextWriter output)
     {
-        workspace.Build(mutant);
+        List<Mutant> chosen =
+            [.. MutantList.All.Where(m => only.Count == 0 ? m.Survives is null : only.Contains(m.Name))];
+        if (only.FirstOrDefault(name => !chosen.Exists(m => m.Name == name)) is { } unknown)
+        {
+            output.WriteLine(
+                $"no mutant is called {unknown}; there are {string.Join(", ", MutantList.All.Select(m => m.Name))}");
+            return null;
+        }
+        return chosen;
+    }
+
+    private (bool IsExpected, string Result) Try(Mutant mutant)
+    {
         try
         {
-            return report.Last(mutant) is { } last && Hunt(mutant, last.Seed, last.Seed + 1) is { } again
-                ? again : Hunt(mutant, FirstSeed, FirstSeed + (seeds ?? mutant.Seeds));
+            return mutant.Test is { } test ? TryTest(mutant, test) : TrySeeds(mutant);
         }
-        finally
+        catch (InvalidDataException e)
         {
-            workspace.Restore(mutant);
+            return (false, $"DOES NOT COMPILE: {e.Message}");
         }
+    }
+
+    private (bool IsExpected, string Result) TryTest(Mutant mutant, string test)
+    {
+        TestRun whole = tests.WithProtections(test);
+        if (whole.Outcome != TestOutcome.Passed)
+        {
+            report.NoteTest(mutant, hasFailed: false);
+            return (false, $"NOT TRIED: with all protections in place, {test} {whole}");
+        }
+        TestRun mutated = workspace.With(mutant, () => tests.Run(test));
+        bool hasFailed = mutated.Outcome is TestOutcome.Failed or TestOutcome.TimedOut;
+        report.NoteTest(mutant, hasFailed);
+        return (hasFailed, hasFailed ? $"{test} {mutated}" : $"SURVIVED: {test} {mutated}");
+    }
+
+    /// <summary>Seeks a seed that fails without the protection, and not with it; first the one that did last.</summary>
+    private (bool IsExpected, string Result) TrySeeds(Mutant mutant)
+    {
+        Finding? finding = workspace.With(mutant,
+            () => report.Last(mutant) is { } last && Hunt(mutant, last.Seed, last.Seed + 1) is { } again
+                ? again : Hunt(mutant, FirstSeed, FirstSeed + (seeds ?? mutant.Seeds)));
+        report.Note(mutant, finding);
+        return finding is null ? (mutant.Survives is not null, "SURVIVED")
+            : (true, $"seed {finding.Seed}: {finding.Failure}");
     }
 
     private Finding? Hunt(Mutant mutant, long first, long end)
@@ -97,7 +144,7 @@ internal sealed class MutantRunner(MutantWorkspace workspace, MutantReport repor
 
     private Finding? FirstFailureInSimulator(Mutant mutant, long first, long end)
     {
-        (int code, string text) =
+        (int? code, string text) =
             workspace.Simulate(["seeds", Text(first), Text(end - first), "--jobs", Text(jobs), "--until-failure",
             .. mutant.Profile is { } profile ? ["--profile", profile] : Array.Empty<string>(), .. mutant.Stops
                 ? Array.Empty<string>() : ["--safety"]]);

@@ -1,41 +1,44 @@
-using System.Diagnostics;
-
 namespace BfsSim.Mutants;
 
 /// <summary>
-/// A copy of the sources in a temporary directory, in which one mutant at a time is built and run. The simulator is
-/// built once; what changes after that is the library in which a protection is.
+/// A temporary directory with copies of the libraries' sources and of the built simulator and tests, in which one
+/// mutant at a time is compiled and run. Only the library that has the protection is compiled.
 /// </summary>
 internal sealed class MutantWorkspace : IDisposable
 {
-    private const string Simulator = "tests/BfsSim", Output = "bin/Release/net10.0";
+    private const string Output = "bin/Release/net10.0";
+    private const string SimulatorOutput = $"tests/BfsSim/{Output}", TestsOutput = $"tests/BfsTests/{Output}";
 
-    private readonly string _root;
-    private readonly string _sources;
+    private static readonly string[] _libraries = ["BfsCore", "BfsReplica", "BfsClient", "BfsTestKit"];
 
-    public MutantWorkspace(string sources)
+    private readonly string _root = Directory.CreateTempSubdirectory("bfs-mutants-").FullName;
+    private readonly Dictionary<string, LibraryCompiler> _compilers = [];
+
+    /// <param name="withTests">Whether a mutant names a test.</param>
+    public MutantWorkspace(string sources, bool withTests)
     {
-        _sources = sources;
-        _root = Directory.CreateTempSubdirectory("bfs-mutants-").FullName;
-        foreach (string file in Directory.EnumerateFiles(sources)
-            .Where(f => Path.GetExtension(f) is ".props" or ".txt" or ".config"
-                || Path.GetFileName(f) == ".editorconfig"))
-        {
-            File.Copy(file, Path.Combine(_root, Path.GetFileName(file)));
-        }
         foreach (string directory in Copied)
         {
             Copy(new DirectoryInfo(Path.Combine(sources, directory)), Path.Combine(_root, directory));
         }
-        Build("the simulator", Simulator);
+        Copy(new DirectoryInfo(AppContext.BaseDirectory), Programs);
+        if (withTests)
+        {
+            Copy(new DirectoryInfo(Path.Combine(sources, TestsOutput)), Tests);
+        }
+        // For MSBuild's settings, and for tests that look for the solution above them and read files from there.
+        LinkMissing(sources, _root);
+        LinkMissing(Path.Combine(sources, "tests"), Path.Combine(_root, "tests"));
     }
 
-    /// <summary>The directories that the simulator is built from.</summary>
-    public static IReadOnlyList<string> Copied { get; } =
-        ["BfsCore", "BfsReplica", "BfsClient", "BfsTestKit", Simulator, "packaging"];
+    /// <summary>The directories that the libraries are built from.</summary>
+    public static IReadOnlyList<string> Copied { get; } = [.. _libraries, "packaging"];
 
-    /// <summary>The directory with the simulator that was built last, the command and the replica's program.</summary>
-    public string Programs => Path.Combine(_root, Simulator, Output);
+    /// <summary>The directory with the simulator, the command and the replica's program.</summary>
+    public string Programs => Path.Combine(_root, SimulatorOutput);
+
+    /// <summary>The directory with the program BfsTests.</summary>
+    public string Tests => Path.Combine(_root, TestsOutput);
 
     /// <summary>The directory above the running program that holds the solution.</summary>
     public static string FindSources()
@@ -48,71 +51,103 @@ internal sealed class MutantWorkspace : IDisposable
         return directory?.FullName ?? throw new InvalidOperationException("the sources are not above the program");
     }
 
-    /// <summary>Builds the library without the protection, for the simulator to use.</summary>
-    public void Build(Mutant mutant)
+    /// <summary>
+    /// What to do if a program is not built, or is older than a library's sources; else null. An old program could
+    /// fail with a newly compiled library for reasons that have nothing to do with the mutant.
+    /// </summary>
+    public static string? MissingBuild(string sources, bool withTests)
     {
-        foreach (Mutant edit in mutant.Edits)
+        if (!IsUpToDate(sources, AppContext.BaseDirectory))
         {
-            string copy = Path.Combine(_root, edit.File);
-            File.WriteAllText(copy, edit.Apply(File.ReadAllText(copy)));
+            return "the simulator is older than the sources; run: dotnet build tests/BfsSim -c Release";
         }
-        Build(mutant.Name, LibraryOf(mutant), "--no-restore", "--no-dependencies");
-        File.Copy(InSimulator(mutant), InSimulator(mutant) + Whole, overwrite: true);
-        File.Copy(Path.Combine(_root, LibraryOf(mutant), Output, AssemblyOf(mutant)), InSimulator(mutant),
-            overwrite: true);
+        string tests = Path.Combine(sources, TestsOutput);
+        if (withTests && !(File.Exists(Path.Combine(tests, UnitTests.Program)) && IsUpToDate(sources, tests)))
+        {
+            return "the tests are not built, or older than the sources; run: dotnet build tests/BfsTests -c Release";
+        }
+        return null;
     }
 
-    /// <summary>What the library is called meanwhile that has all protections.</summary>
-    private const string Whole = ".whole";
-
-    private static string LibraryOf(Mutant mutant) => mutant.File.Split('/')[0];
-
-    private static string AssemblyOf(Mutant mutant) =>
-        LibraryOf(mutant) == "BfsClient" ? "bfs.dll" : $"{LibraryOf(mutant)}.dll";
-
-    private string InSimulator(Mutant mutant) => Path.Combine(Programs, AssemblyOf(mutant));
-
-    private void Build(string name, string project, params string[] options)
+    /// <summary>Calls <paramref name="run"/> while the simulator or the tests have the mutated library.</summary>
+    /// <exception cref="InvalidDataException">The mutant does not apply, or does not compile.</exception>
+    public T With<T>(Mutant mutant, Func<T> run)
     {
-        (int code, string output) = Run(["build", project, "-c", "Release", "-v", "q", "--nologo",
-            "-p:RunAnalyzers=false", "-p:EnforceCodeStyleInBuild=false", "-p:TreatWarningsAsErrors=false",
-            "-clp:ErrorsOnly", "-p:CompileAhead=false", .. options]);
-        if (code != 0)
+        string library = mutant.File.Split('/')[0];
+        string used = Path.Combine(mutant.Test is null ? Programs : Tests, AssemblyOf(library)), kept = used + ".whole";
+        string mutated = Compile(mutant, library);
+        File.Move(used, kept);
+        File.Move(mutated, used);
+        try
         {
-            throw new InvalidOperationException($"{name} does not build:\n{output}");
+            return run();
+        }
+        finally
+        {
+            File.Move(kept, used, overwrite: true);
         }
     }
 
-    /// <summary>Puts the protection back.</summary>
-    public void Restore(Mutant mutant)
-    {
-        foreach (Mutant edit in mutant.Edits)
-        {
-            string copy = Path.Combine(_root, edit.File);
-            File.Copy(Path.Combine(_sources, edit.File), copy, overwrite: true);
-            // A copy keeps the time of its original, which is older than what was built.
-            File.SetLastWriteTimeUtc(copy, DateTime.UtcNow);
-        }
-        File.Move(InSimulator(mutant) + Whole, InSimulator(mutant), overwrite: true);
-    }
-
-    /// <summary>Runs the simulator that was built last.</summary>
-    public (int Code, string Output) Simulate(params string[] arguments) =>
-        Run([$"{Simulator}/{Output}/BfsSim.dll", .. arguments]);
+    public (int? Code, string Output) Simulate(params string[] arguments) =>
+        Dotnet.Run(_root, [Path.Combine(Programs, "BfsSim.dll"), .. arguments]);
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    private (int Code, string Output) Run(params string[] arguments)
+    private string Compile(Mutant mutant, string library)
     {
-        var start = new ProcessStartInfo("dotnet", arguments)
+        if (!_libraries.Contains(library))
         {
-            WorkingDirectory = _root,
-            RedirectStandardOutput = true,
-        };
-        using Process process = Process.Start(start)!;
-        string output = process.StandardOutput.ReadToEnd();
-        process.WaitForExit();
-        return (process.ExitCode, output);
+            throw new InvalidDataException($"{mutant.File} is in none of {string.Join(", ", _libraries)}");
+        }
+        if (!_compilers.TryGetValue(library, out LibraryCompiler? compiler))
+        {
+            compiler = new LibraryCompiler(Path.Combine(_root, library), AssemblyOf(library), Programs);
+            _compilers.Add(library, compiler);
+        }
+        Dictionary<string, string> originals = [];
+        try
+        {
+            foreach (Mutant edit in mutant.Edits)
+            {
+                string path = Path.Combine(_root, edit.File), text = File.ReadAllText(path);
+                originals.TryAdd(path, text);
+                File.WriteAllText(path, edit.Apply(text));
+            }
+            compiler.Compile();
+            return compiler.Output;
+        }
+        finally
+        {
+            foreach ((string path, string text) in originals)
+            {
+                File.WriteAllText(path, text);
+            }
+        }
+    }
+
+    private static string AssemblyOf(string library) => library == "BfsClient" ? "bfs.dll" : $"{library}.dll";
+
+    private static bool IsUpToDate(string sources, string programs) => Array.TrueForAll(_libraries, library =>
+        LastEdit(new DirectoryInfo(Path.Combine(sources, library)))
+        <= File.GetLastWriteTimeUtc(Path.Combine(programs, AssemblyOf(library))));
+
+    private static DateTime LastEdit(DirectoryInfo directory) => directory.EnumerateFiles("*.cs")
+        .Select(file => file.LastWriteTimeUtc).Concat(SourceDirectories(directory).Select(LastEdit))
+        .DefaultIfEmpty().Max();
+
+    private static IEnumerable<DirectoryInfo> SourceDirectories(DirectoryInfo parent) =>
+        parent.EnumerateDirectories().Where(d => d.Name is not ("bin" or "obj"));
+
+    private static void LinkMissing(string from, string to)
+    {
+        foreach (string entry in Directory.EnumerateFileSystemEntries(from))
+        {
+            string name = Path.GetFileName(entry), link = Path.Combine(to, name);
+            if (name != ".git" && !Path.Exists(link))
+            {
+                File.CreateSymbolicLink(link, entry);
+            }
+        }
     }
 
     private static void Copy(DirectoryInfo from, string to)
@@ -122,7 +157,7 @@ internal sealed class MutantWorkspace : IDisposable
         {
             file.CopyTo(Path.Combine(to, file.Name));
         }
-        foreach (DirectoryInfo directory in from.EnumerateDirectories().Where(d => d.Name is not ("bin" or "obj")))
+        foreach (DirectoryInfo directory in SourceDirectories(from))
         {
             Copy(directory, Path.Combine(to, directory.Name));
         }

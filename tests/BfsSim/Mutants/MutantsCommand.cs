@@ -18,10 +18,13 @@ internal static class MutantsCommand
             DefaultValueFactory = _ =>
             Environment.ProcessorCount
         };
-        Command command = new("mutants", "Removes one protection after the other and looks whether seeds "
-            + "notice.") { only, seeds, jobs };
-        command.SetAction(result =>
-            MutantRunner.Run(result.GetValue(only) ?? [], result.GetValue(seeds), result.GetValue(jobs), Console.Out));
+        Option<bool> list = new("--list") { Description = "print the names that would be tried, and try none" };
+        Command command = new("mutants", "Removes one protection after the other and looks whether seeds or tests "
+            + "notice.") { only, seeds, jobs, list };
+        command.SetAction(result => result.GetValue(list)
+            ? MutantRunner.List(result.GetValue(only) ?? [], Console.Out)
+            : MutantRunner.Run(result.GetValue(only) ?? [], result.GetValue(seeds), result.GetValue(jobs),
+                Console.Out));
         return command;
     }
 }

@@ -44,6 +44,15 @@ public partial class MutantTests
         Assert.Equal(MutantList.All.Count, MutantList.All.Select(m => m.Name).Distinct().Count());
     }
 
+    [Fact]
+    public void Each_test_that_a_mutant_names_exists()
+    {
+        HashSet<string> tests = [.. typeof(MutantTests).Assembly.GetExportedTypes()
+            .SelectMany(type => type.GetMethods().Where(method => method.IsDefined(typeof(FactAttribute), true)),
+                (type, method) => $"{type.Name}.{method.Name}")];
+        Assert.Empty(MutantList.All.Select(m => m.Test).OfType<string>().Except(tests));
+    }
+
     [GeneratedRegex(@"\.\./(\w+)/")]
     private static partial Regex OutsideDirectory();
 }
