@@ -198,6 +198,18 @@ public sealed class BulkRequestTests
         PassUntil(cluster, () => cluster.Replicas[0].Counters.RequestsExecuted == before + 9);
     }
 
+    /// <summary>The MACs cover only the header, so they are still right.</summary>
+    [Fact]
+    public void A_bulk_request_whose_data_was_altered_is_refused()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        byte[] request = new RawClient(cluster, 1).Start().Request(BulkSlot, 1, s_smallBulk);
+        request[request.Length / 2]++;
+        Replica backup = cluster.Replicas[1];
+        backup.Step(request, default);
+        Assert.Equal((1, 0), (backup.Counters.Dropped(DropReason.BadDigest), backup.RequestBytesHeld));
+    }
+
     [Fact]
     public void Blocks_may_be_hashed_before_the_engine_gets_the_request()
     {

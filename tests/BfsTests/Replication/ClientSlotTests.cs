@@ -102,6 +102,16 @@ public sealed class ClientSlotTests
         Assert.True(IsOnDisks);
     }
 
+    [Fact]
+    public void A_durable_result_of_a_crash_only_cluster_is_on_the_disks_of_a_majority()
+    {
+        var quorums = new Quorums(1, 0);
+        Add(0, view: 1, ReplyFlags.OwnDisk);
+        Assert.Equal(0ul, _slot.WhoProvesDurable(ContentDigest.Of("result"u8), quorums));
+        Add(2, view: 1, ReplyFlags.OwnDisk);
+        Assert.Equal(0b101ul, _slot.WhoProvesDurable(ContentDigest.Of("result"u8), quorums));
+    }
+
     /// <summary>
     /// Batch 8 restores the value that batch 7 changed. Replies from before 7 match replies from a tentative 8; but if
     /// 8 is rolled back, another client's read after 7 was newer.

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
+using BfsCore.State;
 
 namespace BfsTests.Replication;
 
@@ -102,6 +103,44 @@ public sealed class ComponentTests : IDisposable
         pending.Remove(later);
 
         Assert.Equal((false, 0), (pending.Any, Core.Pool.InUseBytes));
+    }
+
+    [Fact]
+    public void At_the_primary_a_request_takes_over_the_turn_of_the_one_that_it_replaces()
+    {
+        using var primary = new LoneCore(new ReplicaId(0));
+        var pending = new PendingRequests(primary.Core);
+        pending.Add(primary.Request(timestamp: 1), 0, proven: false);
+        pending.Add(primary.Request(timestamp: 1, slot: 1), 0, proven: false);
+        StoredRequest later = pending.Add(primary.Request(timestamp: 2), 0, proven: false);
+        Assert.Same(later, pending.Queue.First);
+    }
+
+    [Fact]
+    public void A_second_vote_of_a_replica_does_not_replace_its_first()
+    {
+        Digest first = ContentDigest.Of("first"u8), second = ContentDigest.Of("second"u8);
+        var votes = new VoteSet(Core.N);
+        Assert.True(votes.Add(new ReplicaId(2), first));
+        Assert.False(votes.Add(new ReplicaId(2), second));
+        Assert.Equal((1, 0), (votes.Count(first), votes.Count(second)));
+    }
+
+    [Fact]
+    public void The_timeout_doubles_with_each_failed_view_until_a_batch_commits()
+    {
+        ViewTimeouts timeouts = Core.Timeouts;
+        long first = timeouts.TimeoutMicros, now = 0;
+        foreach (int factor in (int[])[1, 2, 4])
+        {
+            timeouts.Leave();
+            timeouts.ExpectNewView(now);
+            now += factor * first;
+            Assert.Equal(ViewChangeReason.None, timeouts.Tick(default, now - 1));
+            Assert.Equal(ViewChangeReason.BadNewView, timeouts.Tick(default, now));
+        }
+        timeouts.Committed();
+        Assert.Equal(first, timeouts.TimeoutMicros);
     }
 
     [Fact]

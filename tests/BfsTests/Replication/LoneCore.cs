@@ -49,11 +49,11 @@ internal sealed class LoneCore : INetwork, IVoteLog, IDisposable
         return effects;
     }
 
-    public Request Request(ulong timestamp)
+    public Request Request(ulong timestamp, int slot = 0)
     {
         byte[] message = new byte[BfsCore.Messages.Request.SizeFor(1, Core.Format)];
-        BfsCore.Messages.Request.Write(message, Core.Format, new ClientId(Limits.FirstClientId), 0, readOnly: false, 1,
-            timestamp, 0, RequestFlags.None, [1]);
+        BfsCore.Messages.Request.Write(message, Core.Format, new ClientId(Limits.FirstClientId), slot, readOnly: false,
+            1, timestamp, 0, RequestFlags.None, [1]);
         Assert.True(BfsCore.Messages.Request.TryParse(message, Core.Format, out Request request));
         return request;
     }

@@ -169,6 +169,24 @@ public sealed class MemberTests : IDisposable
         Assert.Equal(23, cluster.Results[0].Completed.Values.Max(r => BitConverter.ToInt64(r)));
     }
 
+    /// <summary>With one more VIEW-CHANGE, the predecessor's would make the f+1 that all must follow.</summary>
+    [Fact]
+    public void A_message_of_a_replaced_replica_completes_no_certificate()
+    {
+        using var a = new AdministeredCluster(
+            adjust: config => config with { ViewChangeTimeoutMillis = 60_000, KeyRefreshMillis = 0 });
+        a.Replicas[3].LeaveView();
+        a.Cluster.Run();
+        a.Cluster.Ended.Add(3);
+        a.Make(AdministeredCluster.Replacement(3, InMemoryCluster.NewKeyPair()));
+        a.Pass(1_000_000);
+        Assert.All(a.MemberFiles[..3], files => Assert.Single(files));
+
+        a.Replicas[2].LeaveView();
+        a.Cluster.Run();
+        Assert.All(a.Replicas[..2], r => Assert.Equal((0, true), (r.View.Value, r.ViewActive)));
+    }
+
     [Fact]
     public void A_replica_that_fetches_the_state_learns_of_the_members()
     {

@@ -216,6 +216,15 @@ public sealed class NewViewDecisionTests
         Assert.Equal(9, NewViewDecision.HighestUseful(s, new SeqNum(9), 8).Value);
     }
 
+    /// <summary>Its sender has discarded what prepared there, so its empty P says nothing.</summary>
+    [Fact]
+    public void A_message_whose_checkpoint_covers_a_number_does_not_count_for_the_null_batch()
+    {
+        ViewChangeFacts below = Facts(N - 1, [], [], []), covering = Facts(N, [], [], []);
+        Assert.True(NewViewDecision.Supports([below, below, below], 1, new SeqNum(N), Null));
+        Assert.False(NewViewDecision.Supports([below, below, covering], 1, new SeqNum(N), Null));
+    }
+
     [Fact]
     public void A_liar_far_ahead_does_not_make_the_decision_long()
     {

@@ -107,13 +107,7 @@ public sealed class SlowPrimaryTests
             {
                 wire.PassUntil(() =>
                 {
-                    for (int client = 0; client < clients; client++)
-                    {
-                        while (cluster.Clients[client].FreeSlots > 0)
-                        {
-                            cluster.Clients[client].TryInvoke(Add, readOnly: false, cluster.Results[client].NextTag++);
-                        }
-                    }
+                    FillSlots(cluster);
                     return false;
                 });
             }
@@ -128,6 +122,40 @@ public sealed class SlowPrimaryTests
             m.Is(MessageTag.PrePrepare) ? ++proposals % proposalsPerLoss != 0 : slow(to, from, m);
         Assert.InRange(WorkFor(20), 1, fast / 4);
         Assert.All(cluster.Replicas, r => Assert.Equal((0, true), (r.View.Value, r.ViewActive)));
+    }
+
+    /// <summary>Every batch is full and requests are served in order, so no batch passes one over.</summary>
+    [Fact]
+    public void A_primary_that_pauses_between_full_batches_is_replaced()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with
+        {
+            ViewRotationCheckpoints = 0,
+            MaxBatchRequests = 1,
+            WindowSize = 1,
+        }, clients: 6).Start();
+        var wire = new SlowWire(cluster, 2_000, (_, _, m) => m.Is(MessageTag.PrePrepare));
+        while (cluster.NowMicros < 60_000_000 && cluster.Replicas[1].View.Value == 0)
+        {
+            wire.Micros = cluster.NowMicros < 2_000_000 ? 2_000 : 60_000;
+            wire.PassUntil(() =>
+            {
+                FillSlots(cluster);
+                return false;
+            });
+        }
+        Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.SlowPrimary);
+    }
+
+    private static void FillSlots(InMemoryCluster cluster)
+    {
+        for (int client = 0; client < cluster.Clients.Count; client++)
+        {
+            while (cluster.Clients[client].FreeSlots > 0)
+            {
+                cluster.Clients[client].TryInvoke(Add, readOnly: false, cluster.Results[client].NextTag++);
+            }
+        }
     }
 
     [Fact]
@@ -266,6 +294,23 @@ public sealed class SlowPrimaryTests
         }
         // The next primary is no better, which ends the search.
         Assert.Equal(1, changes);
+    }
+
+    /// <summary>A primary can make a backup catch up at any time, by leaving it out of a batch.</summary>
+    [Fact]
+    public void A_backup_that_keeps_catching_up_still_notices_a_slow_primary()
+    {
+        var watch = new PrimaryWatch(4);
+        long now = 0;
+        watch.EnterView(default, now);
+        Assert.Equal(0, Views(watch, ref now, 10, 1_000, 0));
+        for (; !watch.IsTooSlow(now, waiting: true, othersLeft: false, responseMicros: 1_000); now += 20_000)
+        {
+            Assert.InRange(now, 0, 30_000_000);
+            watch.CaughtUp();
+            watch.Executed(0, client: 0);
+            watch.Complained(client: 0, now, waitedMicros: 20_000);
+        }
     }
 
     [Fact]

@@ -1,3 +1,6 @@
+using BfsCore;
+using BfsCore.Messages;
+
 namespace BfsTests.Replication;
 
 /// <summary>Three of four replicas are blank, and an operator has them vote: they continue from the fourth.</summary>
@@ -31,7 +34,7 @@ public sealed class SurvivorTests
     public void Blank_replicas_wait_for_a_survivor_that_is_ahead_however_long_its_batches_take()
     {
         using InMemoryCluster cluster = WithSurvivor(operations: 5, leavesView: false);
-        cluster.Filter = (_, _, message) => BitConverter.ToUInt16(message) != (ushort)BfsCore.Messages.MessageTag.Batch;
+        cluster.Filter = (_, _, message) => BitConverter.ToUInt16(message) != (ushort)MessageTag.Batch;
         cluster.Restart(Survivor);
         cluster.Pass(70 * Second, stepMicros: Second / 10);
         cluster.Filter = (_, _, _) => true;
@@ -64,6 +67,30 @@ public sealed class SurvivorTests
         Assert.Single(cluster.Replicas.Skip(1).Select(replica => replica.View).Distinct());
     }
 
+    /// <summary>With one replica gone, the view can choose neither null nor a batch that only one Q has.</summary>
+    [Fact]
+    public void Blank_replicas_that_are_told_to_vote_back_a_batch_that_only_prepared_at_the_survivor()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.Cluster.Filter = (_, _, m) => m.Tag() is not (MessageTag.Commit or MessageTag.Committed);
+        Assert.Equal(2, a.Add(client: 1));
+        for (int i = 0; i < Survivor; i++)
+        {
+            a.LoseDisk(i);
+            // The key of its receipts goes with the disk.
+            a.Cluster.Stores[i] = new MemoryStore();
+        }
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Boot(1, 2);
+        foreach (int i in (int[])[Survivor, 1, 2])
+        {
+            a.Restart(i, vote: true);
+        }
+        a.Pass(70 * Second, stepMicros: Second / 10);
+        Assert.True(a.Add() == 3, a.ToString());
+    }
+
     /// <summary>As in combined seeds 810366 and 831838. No quorum can vouch for the replacement.</summary>
     [Theory]
     [InlineData(false)]
@@ -82,7 +109,7 @@ public sealed class SurvivorTests
         }
         // Keys that were wrapped for the predecessor are of no use to the successor.
         a.Cluster.Filter = (to, from, message) => to != Survivor || from > Survivor || a.MemberFiles[from].Count > 0
-            || message.Tag() != BfsCore.Messages.MessageTag.NewKey;
+            || message.Tag() != MessageTag.NewKey;
         for (int i = 0; i < Survivor && hasNewAddress; i++)
         {
             a.Cluster.RequiredHosts[(i, Survivor)] = a.Changes[^1].Host;

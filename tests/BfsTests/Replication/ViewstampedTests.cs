@@ -33,6 +33,32 @@ public sealed class ViewstampedTests
         Assert.Equal(0, cluster.Observer.TentativeExecutions);
     }
 
+    [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void A_batch_commits_only_when_f_backups_have_accepted_it(int n)
+    {
+        using InMemoryCluster cluster = NewCluster(n);
+        AddUpTo(cluster, 1);
+        SeqNum before = cluster.Replicas[0].LastCommitted;
+        cluster.Ended.UnionWith(Enumerable.Range(cluster.Config.F, cluster.Config.Quorum));
+        Assert.Null(cluster.Invoke(s_add));
+        Assert.All(cluster.Replicas, replica => Assert.Equal(before, replica.LastCommitted));
+    }
+
+    [Fact]
+    public void A_view_change_names_the_batches_that_its_sender_has_accepted()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        AddUpTo(cluster, 1);
+        List<byte[]> sent = cluster.Record((_, from, m) => from == 1 && m.Is(MessageTag.ViewChange));
+        cluster.Replicas[1].LeaveView();
+        cluster.Run();
+        Assert.True(ViewChange.TryParse(sent[0], cluster.Config, out ViewChange message));
+        Assert.Equal(1, message.PreparedCount);
+        Assert.Equal(cluster.Replicas[1].LastCommitted, message.Prepared(0).Seq);
+    }
+
     /// <summary>Else it and a lagging backup could undo a read that has shown the batch, if a value recurs.</summary>
     [Theory]
     [InlineData(false)]

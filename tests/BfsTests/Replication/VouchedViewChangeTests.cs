@@ -34,6 +34,19 @@ public sealed class VouchedViewChangeTests
         return message;
     }
 
+    /// <summary>Otherwise a backup that cannot authenticate one of them might find nobody to vouch for it.</summary>
+    [Fact]
+    public void The_primary_decides_only_on_acknowledged_view_changes()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.ViewChangeAck);
+        LeaveAll(cluster);
+        Assert.All(cluster.Replicas, r => Assert.Equal((1, false), (r.View.Value, r.ViewActive)));
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(5_000_000);
+        Assert.All(cluster.Replicas, r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
+    }
+
     /// <summary>
     /// Simulator, profile forger, seed 189: replica 1 is the next primary, says in the names of 2 and 3 that the null
     /// batch had prepared, and vouches for that itself.

@@ -1,10 +1,12 @@
 using BfsCore;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
+using BfsCore.Replication;
 using BfsSim;
 using BfsSim.Nodes;
 using BfsSim.Storage;
 using BfsTests.Health;
+using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 using OpenMode = BfsCore.Hosting.Storage.OpenMode;
 
@@ -229,6 +231,33 @@ public sealed class ReplicaStartTests : IDisposable
         Assert.Equal(intactRecords + 1, VoteLogPowerTests.Read(again).Count);
 
         VoteLogFile OpenLog() => VoteLogFile.Open(machine.Start(), SimulatedMachine.Directory);
+    }
+
+    /// <summary>A Byzantine cluster counts such a replica among the f; a crash-only one would believe it.</summary>
+    [Theory]
+    [InlineData(FaultModel.Byzantine, 4, false)]
+    [InlineData(FaultModel.Crashes, 3, true)]
+    public void A_replica_whose_log_is_damaged_is_blank_in_a_crash_only_cluster(FaultModel model, int n, bool isBlank)
+    {
+        using var cluster =
+            new InMemoryCluster(config => config with { Tolerates = model }, n, speaks: ProtocolVersion.Latest);
+        var machine = new SimulatedMachine(1);
+        using (ReplicaStorage first = Open())
+        {
+            new VoteWriter(first.Votes).Mark(VoteRecordKind.Voting, default, default, default);
+            VoteLogPowerTests.Append(first.Votes, new string('x', 2 * SimFile.PageBytes));
+        }
+        machine.Files.Find("votes.0")!.MakeUnreadable(2);
+
+        using ReplicaStorage storage = Open();
+        var replica = new Replica(new ReplicaId(1), cluster.Config, storage.Pages, new EchoService(), new NoNetwork(),
+            new TestEntropy(1), cluster.KeysOf(1), new MemoryStore(), storage.Votes);
+        Assert.Null(storage.ReplayLog(replica));
+        Assert.Equal((true, isBlank), (replica.IsSilent, replica.IsBlank));
+
+        ReplicaStorage Open() => ReplicaStorage.Open(
+            new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40), cluster.Config,
+            recovers: false, NullLogger.Instance, _ => { });
     }
 
     private static bool IsLog(string name) => name.StartsWith("votes.", StringComparison.Ordinal);

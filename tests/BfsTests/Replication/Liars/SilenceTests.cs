@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Replication;
 
 namespace BfsTests.Replication.Liars;
 
@@ -70,6 +71,37 @@ public sealed class SilenceTests
         _ = cluster.Invoke(Add);
         cluster.Pass(10_000_000);
         Assert.Contains(tag, cluster.Results[0].Completed.Keys);
+    }
+
+    /// <summary>
+    /// Replicas that have not executed the replacement may count the predecessor's votes up to #48. The answers name an
+    /// earlier checkpoint, which by itself would let the successor vote after #32.
+    /// </summary>
+    [Fact]
+    public void A_successor_votes_for_no_number_that_its_predecessor_can_have_voted_for()
+    {
+        using var a = new AdministeredCluster(period: 16);
+        a.PassCheckpoint();
+        long lastStable = 0;
+        a.Cluster.Filter = (to, from, message) =>
+        {
+            if (IsAnswer(to, message))
+            {
+                Change(a.Cluster, message, from, checkpoint: 0, prepared: 16, silent: false);
+            }
+            return !Checkpoint.TryParse(message, a.Founding.Format, out Checkpoint vote)
+                || vote.Seq.Value <= lastStable;
+        };
+        a.Replace(Forgetful);
+        a.Pass(1_000_000);
+
+        lastStable = 32;
+        a.Pass(5_000_000);
+        Replica successor = a.Replicas[Forgetful];
+        Assert.Equal((32, true, true), (successor.StableCheckpoint.Value, successor.StateIsWhole, successor.IsSilent));
+        lastStable = long.MaxValue;
+        a.Pass(5_000_000);
+        Assert.False(successor.IsSilent);
     }
 
     /// <summary>
