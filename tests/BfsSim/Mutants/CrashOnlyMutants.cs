@@ -8,16 +8,25 @@ internal static class CrashOnlyMutants
     public static Mutant[] All { get; } =
     [
         new("crash-commit", "a batch commits when f backups have accepted it (none)", Source,
-            Engine("Ordering/CommitRules"), "uncounted) >= core.Quorums.RestOfQuorum", "uncounted) >= 0"),
+            Engine("Ordering/CommitRules"), "uncounted) >= core.Quorums.RestOfQuorum", "uncounted) >= 0")
+        {
+            Test = "ViewstampedTests.A_batch_commits_only_when_f_backups_have_accepted_it",
+        },
         new("crash-disks", "a durable result is on the disks of a quorum (one)", Source, "BfsCore/Client/ClientSlot.cs",
-            ">= quorums.SufficientDisks", ">= quorums.Weak"),
+            ">= quorums.SufficientDisks", ">= quorums.Weak")
+        {
+            Test = "ClientSlotTests.A_durable_result_of_a_crash_only_cluster_is_on_the_disks_of_a_majority",
+        },
         new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
-            Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false"),
+            Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false")
+        {
+            Test = "ViewstampedTests.A_view_change_names_the_batches_that_its_sender_has_accepted",
+        },
         new("crash-damaged-log", "a replica whose log is damaged is blank", Source,
             "BfsCore/Hosting/Replicas/ReplicaStorage.cs",
             "_votes.HasLostRecords && !_toleratesLiars", "_votes.HasLostRecords && _toleratesLiars")
         {
-            Survives = "a short search found no seed; CrashOnlyTests sees it",
+            Test = "ReplicaStartTests.A_replica_whose_log_is_damaged_is_blank_in_a_crash_only_cluster",
         },
         new("unreadable-journal", "an unreadable journal counts as incomplete", "state.md, Starting",
             "BfsCore/Hosting/Storage/Image/FoundImage.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),

@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 namespace BfsSim.Mutants;
 
 /// <summary>
-/// Compiles one library again and again. MSBuild is asked once for the compiler's arguments; each mutant then costs
+/// Compiles one library again and again. MSBuild is asked once for the compiler's arguments; each build then costs
 /// one request to the compiler server, without analyzers, symbols, documentation or warnings.
 /// </summary>
 internal sealed class LibraryCompiler

@@ -35,6 +35,8 @@ public sealed record Mutant(string Name, string Protection, string Source, strin
     /// <summary>Where a protection is in two places, the other one; in the same library.</summary>
     public (string File, string Fragment, string Replacement)? Also { get; init; }
 
+    internal string Library => File.Split('/')[0];
+
     /// <summary>One for each place that is changed.</summary>
     public IEnumerable<Mutant> Edits => Also is var (file, fragment, replacement)
         ? [this, this with { File = file, Fragment = fragment, Replacement = replacement }] : [this];

@@ -29,8 +29,7 @@ public static partial class MutantList
         new("first-vote-stands", "the first vote of a replica for a number stands", "§5.5", Engine("Core/VoteSet"),
             "if (Has(replica))", "if (Has(replica) && _digests[replica.Value] == digest)")
         {
-            Survives = "votes count only for the one batch that was accepted; a liar may tell each replica something "
-                + "else anyway",
+            Test = "ComponentTests.A_second_vote_of_a_replica_does_not_replace_its_first",
         },
         new("counts-messages", "equal votes are counted, not messages", "§2.3.3, pitfall 30", Engine("Core/VoteSet"),
             "count += _digests[BitOperations.TrailingZeroCount(rest)] == digest ? 1 : 0;",

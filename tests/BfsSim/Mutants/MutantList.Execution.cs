@@ -22,7 +22,7 @@ public static partial class MutantList
             "§5.1.2, pitfall 26", Engine("StateMachine/StateMachine"), "pages.RollbackTo(checkpoint); if (IsWhole)",
             "pages.RollbackTo(checkpoint); if (IsWhole && Diverged)")
         {
-            Profile = SimProfiles.FilesName,
+            Test = "DerivedStateTests.A_rollback_makes_the_service_read_its_state_again",
         },
         new("rollback-needed", "a tentative execution stays only if the new view chose it", "§5.1.2",
             Engine("ViewChange/HistoryRollback"),
@@ -90,9 +90,7 @@ public static partial class MutantList
         new("own-disk", "a durable result is on the disks of all, or a quorum knows that it is safe", "§4.2",
             "BfsCore/Client/ClientSlot.cs", "PopCount(alike & ~_onOwnDisk)", "PopCount(alike)")
         {
-            Profile = SimProfiles.BlackoutName,
-            Survives = "takes a power failure of all before the last disk has it, and a liar that denies it in the "
-                + "view after that; 1000 seeds did not",
+            Test = "ClientSlotTests.A_durable_result_is_on_each_disk_in_one_view_or_known_to_be_safe_by_a_quorum",
         },
     ];
 }

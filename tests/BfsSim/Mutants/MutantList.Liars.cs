@@ -43,8 +43,7 @@ public static partial class MutantList
         new("silent-round", "more than f have forgotten their votes only if they say so at the same time", "§4.3.2",
             Engine("Recovery/StableQueries"), "_estimate?.BeginRound();", "")
         {
-            Profile = SimProfiles.FarSeerName,
-            Survives = "takes two liars, one after the other; SilenceTests sees it",
+            Test = "SilenceTests.Two_liars_that_claim_to_be_silent_in_turn_do_not_make_a_silent_replica_vote",
         },
         new("client-standing", "what is held against a client outlives its session", "§3.2.2, pitfall 1",
             Engine("Requests/RequestAuthenticator"), "if (core.Format.Signed || core.IsReplica(client))",
@@ -96,15 +95,13 @@ public static partial class MutantList
             "membership.md, Members", Engine("SystemOperations/MemberConfirmation"),
             "core.Agenda.PostKeyRefresh();", "")
         {
-            Profile = SimProfiles.ReplacedName,
-            Survives = "takes a liar beside the one that is replaced, and there must be none",
+            Test = "MemberTests.A_message_of_a_replaced_replica_completes_no_certificate",
         },
         new("replaced-silence", "who takes a replica's place votes for nothing that the one before can have voted for",
             "membership.md, Members", Engine("Recovery/Rejoin"), "&& stable >= ReplacedThrough)",
             "&& ReplacedThrough.Value >= 0)")
         {
-            Profile = SimProfiles.ReplacedName,
-            Survives = "takes a replica that has not executed the change yet, and whose votes decide at that number",
+            Test = "SilenceTests.A_successor_votes_for_no_number_that_its_predecessor_can_have_voted_for",
         },
     ];
 }

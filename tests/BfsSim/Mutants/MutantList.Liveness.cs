@@ -18,7 +18,7 @@ public static partial class MutantList
             Engine("Core/ViewTimeouts"), "_timeoutDoublings = Math.Min(_timeoutDoublings + 1, MaxTimeoutDoublings);",
             "_timeoutDoublings = 0;")
         {
-            Survives = "the network is fast once it heals, so that the first timeout is long enough",
+            Test = "ComponentTests.The_timeout_doubles_with_each_failed_view_until_a_batch_commits",
         },
         new("resend-view-change", "view-changes are sent again whatever the timers say", "§5.2, pitfall 19",
             Engine("Retransmission/StatusTimer"), "viewChangeStatus.Send(); status.Send(); ownViewChange.Repeat();",
@@ -26,18 +26,18 @@ public static partial class MutantList
         new("help-into-view", "a replica in an earlier view is sent the view-changes it lacks", "§5.2, pitfall 23",
             Engine("ViewChange/OwnViewChange"), "if (Sent is { } message)", "if (Sent is { Length: 0 } message)")
         {
-            Survives = "f+1 others that go on take a replica with them",
+            Test = "RetransmissionTests.A_replica_that_missed_a_view_change_is_helped_into_the_view",
         },
         new("resend-new-view", "a new view is sent again to those that lack it", "§5.2, pitfall 23",
             Engine("Retransmission/PendingStatusHandler"), "if (decision is not null && !status.HasNewView)",
             "if (decision is { Length: 0 })")
         {
-            Survives = "a replica that lacks it leaves for the next view, which it may get",
+            Test = "RetransmissionTests.A_replica_that_missed_a_view_change_is_helped_into_the_view",
         },
         new("resend-batches", "pre-prepares, prepares and commits are sent again when status asks", "§5.2",
             Engine("Retransmission/ActiveStatusHandler"), "batches.ResendVotes(status);", "")
         {
-            Survives = "what committed is learned from claims, and what did not is chosen again by the next view",
+            Test = "RetransmissionTests.Lost_votes_are_sent_again",
         },
         new("resend-requests", "requests that travelled separately are sent again by any replica", "§5.2, pitfall 32",
             Engine("Retransmission/ActiveStatusHandler"), "batches.ResendRequests(status);", ""),
@@ -55,14 +55,15 @@ public static partial class MutantList
             Engine("Checkpoints/StableCheckpoints"), "core.View.DecidedThrough > previous + core.Config.LogSize",
             "core.View.DecidedThrough.Value < 0")
         {
-            Survives = "what the view began with reaches a replica that was behind as claims or by a further transfer",
+            Test = "RetransmissionTests."
+                + "A_replica_that_was_behind_votes_for_the_batches_of_a_new_view_once_it_has_the_state",
         },
         new("client-retries", "clients send again what has no certificate, to all", "§2.3.2", ClientFile,
             "        Send(slot, retransmission: true);\n", "        slot.WaitUntil(long.MaxValue);\n"),
         new("relay", "a backup passes on to the primary what a client sent again", "§2.3.2",
             Engine("Requests/RequestRelay"), "if ((retransmitted ||", "if (core.N < 0 && (retransmitted ||")
         {
-            Survives = "a client sends again to all, and a primary that it reaches needs no relay",
+            Test = "RetransmissionTests.A_backup_relays_a_small_or_retransmitted_request_to_the_primary",
         },
     ];
 }

@@ -87,7 +87,7 @@ public static partial class MutantList
         new("grant-keeps-caches", "granting an inode invalidates it on other mounts", OpenGuarantee,
             $"{ServiceFiles}Operations/PartialDelegations.cs", "volume.Touched?.ChangeObject(handle.Inode);", "")
         {
-            Survives = "a short search found no seed; PartialDelegationTests sees it",
+            Test = "PartialDelegationTests.Holders_work_side_by_side_and_own_what_they_create",
         },
         new("footprint-omits-entry", "a lookup recalls the file that it finds", OpenGuarantee,
             $"{ServiceFiles}Operations/Footprint.cs", "_inodes.Add(named);", ""),
@@ -105,27 +105,36 @@ public static partial class MutantList
         new("predicts-beside-removal", "a file is not predicted while its removal is in flight", "using.md, Errors",
             $"{WriteBackFiles}DirectMutations.cs", " || _named.Contains(file)", "")
         {
-            Survives = "a short search found no seed; PartialHolderTests sees it",
+            Test = "PartialHolderTests.A_change_of_a_held_file_is_not_predicted_while_its_removal_is_in_flight",
         },
         new("inherits-across-return", "a file is held only if its directory was throughout its creation",
             OpenGuarantee, $"{WriteBackFiles}Delegation.cs",
             "&& epoch is not null && epoch == EpochOf(mutation.File)", "&& epoch is not null")
         {
-            Survives = "a short search found no seed; HolderCreationTests sees it",
+            Test = "HolderCreationTests.The_new_file_is_not_held_if_the_directory_s_return_overtakes_the_creation",
         },
         new("return-keeps-locks-local", "locks reach the replicas before their files are returned", LockGuarantee,
             $"{VfsFiles}LockRenewer.cs", "await SendAsync(l => l.IsUnsent);", "")
         {
-            Survives = "a short search found no seed; PartialHolderTests sees it",
+            Test = "PartialHolderTests.A_local_lock_reaches_the_replicas_before_another_mount_has_the_file",
         },
         new("late-batch-goes-whole", "a late change that destroys waits for the results of those before it",
             "semantics.md, Errors", $"{WriteBackFiles}MutationBatch.cs", "return end < 0 ? _mutations.Count : end;",
-            "return Math.Max(end, _mutations.Count);"),
+            "return Math.Max(end, _mutations.Count);")
+        {
+            Test = "LatePrefixTests.A_queued_change_does_not_destroy_the_original_of_a_lost_copy",
+        },
         new("removal-follows-a-loss", "a mount stays read-only after a lost change until a user resumes it",
             "semantics.md, Errors", $"{WriteBackFiles}LossGuard.cs", "Stops.Post(default);",
-            "Stops.Post(default); Accept();"),
+            "Stops.Post(default); Accept();")
+        {
+            Test = "LatePrefixTests.A_removal_fails_after_the_loss_until_the_mount_is_resumed",
+        },
         new("eviction-does-not-fence", "the replicas refuse an evicted mount", "file-protocol.md",
             "BfsReplica/Snfsd/Sessions/EndedSessions.cs",
-            "=> volume.Super.Evicted.Contains(client);", "=> client < 0;"),
+            "=> volume.Super.Evicted.Contains(client);", "=> client < 0;")
+        {
+            Test = "EndingTests.An_evicted_client_can_recall_the_drive_in_order_to_mount_again",
+        },
     ];
 }

@@ -8,12 +8,14 @@ public static partial class MutantList
     private static readonly Mutant[] _signatures =
     [
         new("certificates", "a view-change counts only if it proves what it says", "§2.3.5",
-            Engine("ViewChange/ViewExit"), "!proofs.ProvesItsFacts(viewChange)", "proofs is null") { Stops = true },
+            Engine("ViewChange/ViewExit"), "!proofs.ProvesItsFacts(viewChange)", "proofs is null")
+        {
+            Test = "CertificateTests.A_stable_certificate_is_not_forged",
+        },
         new("voter-twice", "2f different backups vouch for what prepared", "§2.3.1", CertificateFile,
             "&& replica.Value > before;", "&& replica.Value >= 0;")
         {
-            Survives = "one other vote and one's own are enough when the primary is right, and then they are for what "
-                + "it proposed",
+            Test = "CertificateTests.A_prepared_certificate_is_not_forged",
         },
         new("latest-certificate", "the certificate of the highest view decides", "§2.3.5",
             Engine("ViewChange/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)") { Seeds = 3000 },

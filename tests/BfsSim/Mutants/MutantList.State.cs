@@ -18,7 +18,7 @@ public static partial class MutantList
         new("diverged", "a replica whose state differs from a quorum's fetches it again", "§5.3.3",
             Engine("Checkpoints/CheckpointAgreement"), "machine.MarkDiverged();", "")
         {
-            Survives = "nothing in the simulator changes the memory of a running replica",
+            Test = "DerivedStateTests.A_replica_whose_checkpoint_differs_from_a_quorum_s_fetches_the_state",
         },
     ];
 
@@ -35,7 +35,7 @@ public static partial class MutantList
         new("log-committed", "what committed is written down before its checkpoint is announced", "pitfall 33",
             Engine("Execution/BatchExecutor"), "core.Wal.Mark(VoteRecordKind.Committed, entry.Seq, entry.Digest);", "")
         {
-            Survives = "what committed had prepared, which is in the log, and is learned again",
+            Test = "VoteLogTests.Committed_batches_are_executed_again_after_a_restart",
         },
         new("restart-p-q", "P and Q survive a restart", "pitfall 18", Engine("Restart/VoteReplay"),
             "sets.Replace(ViewChangeFacts.From(own));", ""),
@@ -44,8 +44,7 @@ public static partial class MutantList
         new("image-needed", "a fetched state is saved before the log begins above it", "pitfalls 33, 35",
             Engine("Checkpoints/StateInstaller"), "sync.NoteFetched(seq);", "_ = sync;")
         {
-            Survives = "takes an end between a fetch and the next image, where the fetched state is needed; not met "
-                + "within the seeds",
+            Test = "VoteLogTests.A_replica_whose_fetched_state_is_not_saved_votes_but_announces_no_checkpoint",
         },
     ];
 
@@ -56,7 +55,7 @@ public static partial class MutantList
         new("silent-view-change", "what it would have said in silence is not said after it", "pitfall 33",
             Engine("Restart/VoteReplay"), "if (record.Kind == VoteRecordKind.Left)", "if (record.View.Value >= 0)")
         {
-            Survives = "takes a process that ends while it is silent and has left a view; SilentTests sees it",
+            Test = "SilentTests.A_view_change_that_was_held_back_in_silence_is_not_sent_afterwards",
         },
         new("forgotten-together", "who votes again because more than f had forgotten says so to those who start later",
             "pitfall 34", Engine("Recovery/StableQueries"), "core.Mode.MayHaveLostVotes, core.Mode.IsBlank);",

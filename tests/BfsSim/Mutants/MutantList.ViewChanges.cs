@@ -22,8 +22,7 @@ public static partial class MutantList
         new("b-water-mark", "condition B: replicas whose h is not below the number do not count", "§3.2.4, pitfall 16",
             Engine("ViewChange/NewViewDecision"), "s.Count(m => m.StableCheckpoint < seq && !m", "s.Count(m => !m")
         {
-            Survives = "with f = 1 implied: h of a correct replica is held by another one, so four view-changes "
-                + "choose it, and three all have h up to what they choose; takes f = 2 and two liars of one plan",
+            Test = "NewViewDecisionTests.A_message_whose_checkpoint_covers_a_number_does_not_count_for_the_null_batch",
         },
         new("checkpoint-weak", "the checkpoint of a new view is named by f+1 (one suffices)", "§3.2.4",
             Engine("ViewChange/NewViewDecision"), "Vouches(s, f, o, c)) >= Weak(f))",
@@ -45,16 +44,14 @@ public static partial class MutantList
         new("q-bound", "QSet keeps f+2 digests of a number (one)", "§3.2.4, pitfall 18", Engine("Core/ViewChangeSets"),
             "if (known.Count > f + 2)", "if (known.Count > 1)")
         {
-            Survives = "takes several batches at one number in successive views, of which a forgotten one is to be "
-                + "chosen",
+            Test = "ViewChangeSafetyTests.The_sets_are_those_of_the_figure",
         },
         new("backups-verify", "backups check the new primary's decision", "§3.2.4", Engine("ViewChange/NewViews"),
             "if (IsSupported(newView, s))", "if (IsSupported(newView, s) || newView.BatchCount >= 0)"),
         new("acks", "view-changes are acknowledged by 2f-1 others before they count", "§3.2.4",
             Engine("ViewChange/NewViews"), ">= core.Quorums.ViewChangeAcks", ">= 0")
         {
-            Profile = SimProfiles.LeaverName,
-            Stops = true,
+            Test = "VouchedViewChangeTests.The_primary_decides_only_on_acknowledged_view_changes",
         },
         new("vouched", "a view-change that is not authentic here is vouched for by f others", "§3.2.4",
             Engine("ViewChange/ViewChangeStore"), ">= core.Quorums.RestOfWeak", ">= 0")
@@ -69,8 +66,7 @@ public static partial class MutantList
         new("join-one", "a replica joins f+1 others that left (one)", "§2.3.5", Engine("ViewChange/ViewChangeStore"),
             "ahead.Length >= core.Quorums.Weak", "ahead.Length >= 1")
         {
-            Profile = SimProfiles.DeserterName,
-            Stops = true,
+            Test = "ComponentTests.A_replica_joins_the_lowest_view_that_f_plus_one_others_have_left_for",
         },
         new("view-undecided", "a replica takes part in a view only once it is decided what the view starts with",
             "§2.3.5", Engine("Core/ViewState"), "(view, ViewStatus.Changing, null)", "(view, ViewStatus.Active, null)"),

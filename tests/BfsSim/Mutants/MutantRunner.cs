@@ -40,7 +40,7 @@ internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, M
             output.WriteLine(advice);
             return 2;
         }
-        using var workspace = new MutantWorkspace(sources, named.Length > 0);
+        using var workspace = new MutantWorkspace(sources, chosen);
         var report = new MutantReport(sources);
         var runner = new MutantRunner(workspace, new UnitTests(workspace.Tests, named), report, seeds, jobs, output);
         int unexpected = 0;

@@ -2,7 +2,7 @@ namespace BfsSim.Mutants;
 
 /// <summary>
 /// A temporary directory with copies of the libraries' sources and of the built simulator and tests, in which one
-/// mutant at a time is compiled and run. Only the library that has the protection is compiled.
+/// mutant at a time is run. Only the library that has the protection is compiled.
 /// </summary>
 internal sealed class MutantWorkspace : IDisposable
 {
@@ -12,17 +12,19 @@ internal sealed class MutantWorkspace : IDisposable
     private static readonly string[] _libraries = ["BfsCore", "BfsReplica", "BfsClient", "BfsTestKit"];
 
     private readonly string _root = Directory.CreateTempSubdirectory("bfs-mutants-").FullName;
-    private readonly Dictionary<string, LibraryCompiler> _compilers = [];
+    private readonly Dictionary<string, MutatedLibrary> _builds = [];
+    private readonly IReadOnlyList<Mutant> _mutants;
 
-    /// <param name="withTests">Whether a mutant names a test.</param>
-    public MutantWorkspace(string sources, bool withTests)
+    /// <param name="mutants">All that will be run.</param>
+    public MutantWorkspace(string sources, IReadOnlyList<Mutant> mutants)
     {
+        _mutants = mutants;
         foreach (string directory in Copied)
         {
             Copy(new DirectoryInfo(Path.Combine(sources, directory)), Path.Combine(_root, directory));
         }
         Copy(new DirectoryInfo(AppContext.BaseDirectory), Programs);
-        if (withTests)
+        if (mutants.Any(mutant => mutant.Test is not null))
         {
             Copy(new DirectoryInfo(Path.Combine(sources, TestsOutput)), Tests);
         }
@@ -73,13 +75,24 @@ internal sealed class MutantWorkspace : IDisposable
     /// <exception cref="InvalidDataException">The mutant does not apply, or does not compile.</exception>
     public T With<T>(Mutant mutant, Func<T> run)
     {
-        string library = mutant.File.Split('/')[0];
+        string library = mutant.Library;
+        if (!_libraries.Contains(library))
+        {
+            throw new InvalidDataException($"{mutant.File} is in none of {string.Join(", ", _libraries)}");
+        }
+        if (!_builds.TryGetValue(library, out MutatedLibrary? builds))
+        {
+            var compiler = new LibraryCompiler(Path.Combine(_root, library), AssemblyOf(library), Programs);
+            builds = new MutatedLibrary(_root, compiler, _mutants.Where(m => m.Library == library));
+            _builds.Add(library, builds);
+        }
+        string mutated = builds.FileWith(mutant);
         string used = Path.Combine(mutant.Test is null ? Programs : Tests, AssemblyOf(library)), kept = used + ".whole";
-        string mutated = Compile(mutant, library);
         File.Move(used, kept);
-        File.Move(mutated, used);
         try
         {
+            File.Copy(mutated, used);
+            Environment.SetEnvironmentVariable(MutantSwitches.Variable, mutant.Name);
             return run();
         }
         finally
@@ -92,38 +105,6 @@ internal sealed class MutantWorkspace : IDisposable
         Dotnet.Run(_root, [Path.Combine(Programs, "BfsSim.dll"), .. arguments]);
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
-
-    private string Compile(Mutant mutant, string library)
-    {
-        if (!_libraries.Contains(library))
-        {
-            throw new InvalidDataException($"{mutant.File} is in none of {string.Join(", ", _libraries)}");
-        }
-        if (!_compilers.TryGetValue(library, out LibraryCompiler? compiler))
-        {
-            compiler = new LibraryCompiler(Path.Combine(_root, library), AssemblyOf(library), Programs);
-            _compilers.Add(library, compiler);
-        }
-        Dictionary<string, string> originals = [];
-        try
-        {
-            foreach (Mutant edit in mutant.Edits)
-            {
-                string path = Path.Combine(_root, edit.File), text = File.ReadAllText(path);
-                originals.TryAdd(path, text);
-                File.WriteAllText(path, edit.Apply(text));
-            }
-            compiler.Compile();
-            return compiler.Output;
-        }
-        finally
-        {
-            foreach ((string path, string text) in originals)
-            {
-                File.WriteAllText(path, text);
-            }
-        }
-    }
 
     private static string AssemblyOf(string library) => library == "BfsClient" ? "bfs.dll" : $"{library}.dll";
 

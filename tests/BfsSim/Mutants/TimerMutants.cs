@@ -22,36 +22,57 @@ internal static class TimerMutants
             "age.TotalMicros += elapsed;", "if (request != first) { continue; } age.TotalMicros += elapsed;"),
         new("watch-catch-up", "a backup that catches up keeps measuring", Pace, Engine("Core/PrimaryWatch"),
             "internal void CaughtUp() => _hasCaughtUp = true;",
-            "internal void CaughtUp() { _hasCaughtUp = true; _clients.Clear(); }"),
+            "internal void CaughtUp() { _hasCaughtUp = true; _clients.Clear(); }")
+        {
+            Test = "SlowPrimaryTests.A_backup_that_keeps_catching_up_still_notices_a_slow_primary",
+        },
         new("watch-deficit", "a fast window does not cancel the slow ones", Pace, Engine("Core/PrimaryWatch"),
-            "Math.Max(0, _deficitMicros - (windowMicros / PayoffPart))", "0"),
+            "Math.Max(0, _deficitMicros - (windowMicros / PayoffPart))", "0")
+        {
+            Test = "SlowPrimaryTests.A_primary_that_is_fast_in_every_third_window_is_replaced",
+        },
         new("watch-accomplice", "an accomplice's throughput does not count", Pace, Engine("Core/PrimaryWatch"),
             "RelativeThroughput(PerSecond(work.Small, windowMicros),",
-            "RelativeThroughput(PerSecond(_work.Small, windowMicros),"),
+            "RelativeThroughput(PerSecond(_work.Small, windowMicros),")
+        {
+            Test = "SlowPrimaryTests.A_primary_that_serves_an_accomplice_and_the_others_seldom_is_replaced",
+        },
         new("watch-waiting", "a request that still waits counts in each window", Pace, Engine("Core/PrimaryWatch"),
-            "if (waitedMicros >= ComplaintMicros)", "if (waitedMicros < 0)"),
+            "if (waitedMicros >= ComplaintMicros)", "if (waitedMicros < 0)")
+        {
+            Test = "SlowPrimaryTests.A_primary_that_serves_an_accomplice_and_the_others_seldom_is_replaced",
+        },
         new("watch-pauses", "full batches do not explain the pauses between them", Pace, Engine("Execution/Complaints"),
             "age.IdleMicros > 2 * busy", "busy < 0")
         {
-            Survives = "seeds 2 and 19 replace that primary by chance; StallingPrimaryTests sees it",
+            Test = "SlowPrimaryTests.A_primary_that_pauses_between_full_batches_is_replaced",
         },
         new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
             Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
         new("complain-more", "a client signs more while the primary favors signed requests", Pace,
             "BfsCore/Client/ComplaintSchedule.cs", "wereFavored ? _perPeriod * 2", "wereFavored ? _perPeriod")
         {
-            Survives = "on the slow network a retransmission costs less than half; RequestAgeTests sees it",
+            Test = "RequestAgeTests.A_client_keeps_its_throughput_under_a_primary_that_orders_only_signed_requests",
         },
     ];
 
     private static Mutant[] OfClients =>
     [
         new("signed-delay", "a client's penalty ends before the backups' timeout", Clients,
-            Engine("Clients/OrderedRequests"), "(request.Signed || proven) &&", "core.N < 0 &&"),
+            Engine("Clients/OrderedRequests"), "(request.Signed || proven) &&", "core.N < 0 &&")
+        {
+            Test = "RequestAgeTests.A_client_that_has_earned_a_delay_ends_no_view",
+        },
         new("slot-turn", "a request takes over the turn of the one that it replaces", Clients,
-            Engine("Requests/PendingRequests"), "if (core.View.IsPrimary &&", "if (core.N < 0 &&"),
+            Engine("Requests/PendingRequests"), "if (core.View.IsPrimary &&", "if (core.N < 0 &&")
+        {
+            Test = "ComponentTests.At_the_primary_a_request_takes_over_the_turn_of_the_one_that_it_replaces",
+        },
         new("remind", "a backup relays a request before it blames the primary", Clients,
-            Engine("ViewChange/RequestTimer"), "relay.Remind(request);", "_ = relay;"),
+            Engine("ViewChange/RequestTimer"), "relay.Remind(request);", "_ = relay;")
+        {
+            Test = "RequestAgeTests.Signed_requests_that_only_backups_get_end_no_view",
+        },
     ];
 
     private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";

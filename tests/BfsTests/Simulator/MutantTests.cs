@@ -1,3 +1,4 @@
+using System.Reflection;
 using System.Text.RegularExpressions;
 using BfsSim.Mutants;
 
@@ -48,9 +49,44 @@ public partial class MutantTests
     public void Each_test_that_a_mutant_names_exists()
     {
         HashSet<string> tests = [.. typeof(MutantTests).Assembly.GetExportedTypes()
-            .SelectMany(type => type.GetMethods().Where(method => method.IsDefined(typeof(FactAttribute), true)),
+            .SelectMany(type => type.GetRuntimeMethods().Where(method => method.IsDefined(typeof(FactAttribute))),
                 (type, method) => $"{type.Name}.{method.Name}")];
-        Assert.Empty(MutantList.All.Select(m => m.Test).OfType<string>().Except(tests));
+        Assert.Empty(MutantList.All.Select(m => m.Test).OfType<string>().Except(tests).ToList());
+    }
+
+    [Fact]
+    public void Each_mutant_has_a_seed_a_test_or_a_reason_to_survive()
+    {
+        var report = new MutantReport(MutantWorkspace.FindSources());
+        Assert.Empty(MutantList.All.Where(m => report.Last(m) is null && m.Test is null && m.Survives is null)
+            .Select(m => m.Name).ToList());
+    }
+
+    [Theory]
+    [InlineData("Total: 2, Errors: 0, Failed: 0, Skipped: 0, Not Run: 0", "passes")]
+    [InlineData("  Class.Method [FAIL]\n    the message\nTotal: 1, Errors: 0, Failed: 1", "fails: the message")]
+    [InlineData("Total: 0", "did not run")]
+    [InlineData("Total: 1, Errors: 0, Failed: 0, Skipped: 1, Not Run: 0", "did not run")]
+    [InlineData("", "did not run")]
+    public void A_test_that_did_not_run_has_neither_passed_nor_failed(string output, string result) =>
+        Assert.StartsWith(result, UnitTests.Parse(output).ToString(), StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("    private int F(int a = 0) => a + 1;", "{ if (ON) { return a + 2; } else { return a + 1; } }")]
+    [InlineData("    private int P => a + 1;", "{ get { if (ON) { return a + 2; } else { return a + 1; } } }")]
+    [InlineData("    private void F() => G(a + 1);", "{ if (ON) { G(a + 2); } else { G(a + 1); } }")]
+    [InlineData("    public C()\n    {\n        G(a + 1);\n    }", "(ON) { { G(a + 2); } } else { { G(a + 1); } } }")]
+    [InlineData("    private readonly int _b = a + 1;", null)]
+    [InlineData("    private class D(int a)\n    {\n        int _b = a + 1;\n    }", null)]
+    public void A_mutant_inside_a_body_becomes_a_switch(string member, string? expected)
+    {
+        var mutant = new Mutant("name", "", "", "", "a + 1", "a + 2");
+        string text = $"class C\n{{\n{member}\n}}\n";
+        Assert.Equal(expected is not null, MutantSwitches.Fits(mutant, text));
+        string[] words =
+            MutantSwitches.Insert([mutant], text).Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries);
+        Assert.Contains(expected?.Replace("ON", "MutantSwitch.Name == \"name\"", StringComparison.Ordinal) ?? "a + 1",
+            string.Join(' ', words), StringComparison.Ordinal);
     }
 
     [GeneratedRegex(@"\.\./(\w+)/")]
