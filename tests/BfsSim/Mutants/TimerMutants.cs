@@ -61,7 +61,7 @@ internal static class TimerMutants
         new("signed-delay", "a client's penalty ends before the backups' timeout", Clients,
             Engine("Clients/OrderedRequests"), "(request.Signed || proven) &&", "core.N < 0 &&")
         {
-            Test = "RequestAgeTests.A_client_that_has_earned_a_delay_ends_no_view",
+            Test = "RequestAgeTests.A_signed_request_waits_for_only_a_part_of_its_client_s_delay",
         },
         new("slot-turn", "a request takes over the turn of the one that it replaces", Clients,
             Engine("Requests/PendingRequests"), "if (core.View.IsPrimary &&", "if (core.N < 0 &&")

@@ -198,6 +198,31 @@ public sealed class RequestAgeTests
         Assert.Equal(0, HighestView(cluster));
     }
 
+    [Fact]
+    public void A_signed_request_waits_for_only_a_part_of_its_client_s_delay()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        RawClient client = new RawClient(cluster, 1).Start();
+        ulong timestamp = 0;
+        // The delay doubles with each request that the backups lack, to 256 ms.
+        for (int i = 0; i < 9; i++)
+        {
+            client.Send(client.Request(0, ++timestamp, s_large), PrimaryOnly);
+            cluster.Pass(300_000);
+        }
+        Assert.False(IsExecutedSoon(signature: null));
+        cluster.Pass(200_000);
+        Assert.True(IsExecutedSoon(signature: true));
+
+        bool IsExecutedSoon(bool? signature)
+        {
+            long before = cluster.Replicas[0].Counters.RequestsExecuted;
+            client.Send(client.Request(0, ++timestamp, s_large, signature: signature));
+            cluster.Pass(100_000);
+            return cluster.Replicas[0].Counters.RequestsExecuted > before;
+        }
+    }
+
     /// <summary>They are not marked as retransmissions, so no backup relays them on arrival.</summary>
     [Theory]
     [InlineData(FaultModel.Byzantine, 1_000)]
