@@ -130,12 +130,15 @@ stage_soak() {
   step concurrency scripts/soak.sh --minutes 30 --concurrency
 }
 
-# Each step builds the simulator anew, so it takes several mutants.
+# try_mutants NAME...: the runner uses the built tests.
+try_mutants() { run_sdk build tests/BfsTests -c Release --nologo -v quiet && sim mutants --only "$@"; }
+
+# A step compiles each library once, so it takes many mutants.
 stage_mutants() {
   local batch
   while read -r -a batch; do
-    step "${batch[0]}..${batch[-1]}" sim mutants --only "${batch[@]}"
-  done < <(sim mutants --list | xargs -r -n 12)
+    step "${batch[0]}..${batch[-1]}" try_mutants "${batch[@]}"
+  done < <(sim mutants --list | xargs -r -n 32)
 }
 
 # The manual's own commands, so that its figures have no second recipe. Each writes a file of docs/figures.
