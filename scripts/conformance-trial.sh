@@ -29,7 +29,7 @@ run_fsstress() {
   done
   sync -f "$1"
   mkdir -p "$other"
-  run_bfs mount "$other" --client $client -o $options >/dev/null
+  run_bfs mount "$other" -o $options >/dev/null
   describe "$1" >"$scratch/written"
   describe "$other${1#"$drive"}" >"$scratch/read"
   run_bfs unmount "$other" >/dev/null
@@ -53,14 +53,14 @@ esac
 [ "$(id -u)" = 0 ] || die "the suites need root"
 suite=$1 sources=$(realpath "$2") options=allow_other,suid,dev,xattr
 program=$sources/$program
-client=1024 # Both mounts use one key, which has the encrypted directory's grant.
 need_programs prove:perl getfattr:attr
 
-throwaway_cluster conformance 8G --data coded
+# With one client, both mounts have the encrypted directory's grant.
+throwaway_cluster conformance 8G --data coded --clients 1
 trap 'run_bfs unmount --lazy "$scratch/other" >/dev/null 2>&1 || true; throw_away' EXIT
 chmod 755 "$scratch" # The suites act as other users too.
 run_bfs cluster start >/dev/null
-run_bfs mount "$drive" --client $client -o $options >/dev/null
+run_bfs mount "$drive" -o $options >/dev/null
 mkdir -m 755 "$drive/plain" "$drive/encrypted"
 run_bfs encryption enable "$drive/encrypted" >/dev/null 2>&1
 for directory in plain encrypted; do

@@ -43,7 +43,7 @@ CUT
 
 # What a result depends on. The manual and the tests are not part of it.
 product=(BfsCore BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props Directory.Build.targets
-  Directory.Packages.props packaging)
+  Directory.Packages.props packaging 'scripts/package*')
 
 product_is_at() { git diff --quiet "$1" -- "${product[@]}" 2>/dev/null; }
 

@@ -10,12 +10,13 @@ sim() { build_simulator_if_needed && find_dotnet && dotnet "$SIM_DLL" "$@"; }
 in_clone() {
   clone=$(mktemp -d "${TMPDIR:-/tmp}/bfs-clone-XXXXXX") || return
   trap 'rm -rf -- "$clone"' EXIT
-  git clone -q . "$clone/project" && cd "$clone/project" && BFS_HOME=$clone/home "$@"
+  git clone -q . "$clone/project" && cd "$clone/project" && export BFS_HOME=$clone/home && "$@"
 }
 
 # mount_twice: what was written through ./mount.sh is there at the next mount.
 mount_twice() {
   local drive=$clone/drive work code=0
+  trap './bfs unmount --lazy "$clone/drive"; ./bfs cluster stop --force; rm -rf -- "$clone"' EXIT
   for work in "cp -r" "diff -r"; do
     ./mount.sh "$drive" && $work docs "$drive/docs" || code=1
     ./mount.sh --unmount "$drive" || code=1
@@ -25,7 +26,7 @@ mount_twice() {
 
 stage_readme() {
   step mount in_clone mount_twice
-  # It begins with ./test.sh.
+  # It begins with ./test.sh, and has the tests of monitoring-trial.sh.
   step ci in_clone .ci/run
 }
 
@@ -48,21 +49,24 @@ stage_cases() {
 with_packages() {
   local packages=$results/packages native=linux-x64
   [ "$(uname -m)" = x86_64 ] || native=linux-arm64
-  if ! product_is_at "$(cat "$packages.commit" 2>/dev/null)"; then
+  if ! git diff --quiet "$(cat "$packages.commit" 2>/dev/null)" 2>/dev/null; then
     rm -rf -- "$packages" "$packages.commit"
     scripts/package.sh --output "$packages" $native tool || return
-    present_commit >"$packages.commit"
+    ! git diff --quiet HEAD || git rev-parse HEAD >"$packages.commit"
   fi
   "$1" --packages "$packages"
 }
+
+# built COMMAND...: for a command that does not build.
+built() { build_if_needed && "$@"; }
 
 stage_trials() {
   local name
   for name in package systemd; do
     step $name with_packages scripts/$name-trial.sh
   done
-  for name in privacy succession wine arm64 network monitoring kernel; do
-    step $name scripts/$name-trial.sh
+  for name in privacy succession wine arm64 network kernel; do
+    step $name built scripts/$name-trial.sh
   done
   step power-failures env BFS_TEST_POWER_FAILURES=20 ./test.sh --long --filter PowerLossTests
   for name in btrfs xfs; do
@@ -110,14 +114,15 @@ stage_combined() { thousands combined 20; }
 stage_crash_only() { thousands crash-only 2; }
 
 stage_profiles() {
-  local profile kind first=0
+  local profiles profile kind first=0
+  profiles=$(sim profiles) || die "the simulator does not list its profiles"
   step common sim seeds 1 200
   # The ranges of docs/internals/mount-simulation.md.
   for kind in pages chunks encrypted encrypted-chunks; do
     step mounts-$kind sim seeds $((first + 1)) 200 --profile mounts
     first=$((first + 12000000))
   done
-  for profile in $(sim profiles | grep -v -x -e combined -e crash-only -e mounts); do
+  for profile in $(grep -v -x -e combined -e crash-only -e mounts <<<"$profiles"); do
     step "$profile" sim seeds 1 200 --profile "$profile"
   done
 }
@@ -135,10 +140,11 @@ try_mutants() { run_sdk build tests/BfsTests -c Release --nologo -v quiet && sim
 
 # A step compiles each library once, so it takes many mutants.
 stage_mutants() {
-  local batch
+  local names batch
+  names=$(sim mutants --list) || die "the simulator does not list its mutants"
   while read -r -a batch; do
     step "${batch[0]}..${batch[-1]}" try_mutants "${batch[@]}"
-  done < <(sim mutants --list | xargs -r -n 32)
+  done < <(xargs -n 32 <<<"$names")
 }
 
 # The manual's own commands, so that its figures have no second recipe. Each writes a file of docs/figures.

@@ -24,9 +24,10 @@ internal sealed partial class Page(string path, string text)
 
     public IEnumerable<string> Links() => Link().Matches(_prose).Select(m => m.Groups[1].Value);
 
-    /// <summary>What begins, in text or a command, like a path in the project's directory.</summary>
+    /// <summary>What begins, in text or a command, like a path among the project's sources.</summary>
     public IEnumerable<string> Paths(string root) => PathInText().Matches(text)
         .Select(m => m.Groups[1].Value.TrimEnd('.'))
+        .Where(p => !p.StartsWith("artifacts/", StringComparison.Ordinal))
         .Where(p => System.IO.Path.Exists(System.IO.Path.Combine(root, p[..p.IndexOf('/', StringComparison.Ordinal)])));
 
     /// <summary>As GitHub makes them: letters, digits and hyphens, in lower case.</summary>
