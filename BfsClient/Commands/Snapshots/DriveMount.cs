@@ -72,8 +72,8 @@ internal sealed record DriveMount(RunningRelay Relay, string Top)
         if (shown is null || shown != LookUp(drive, path.Split('/').Take(depth)))
         {
             throw UsageError.Of($"{MountPoint} was mounted as {PrintableName.OfPath(RawPath.Encode(Top))} of the "
-                + "drive, and may show another directory now. In a working directory outside the mount, give PATH "
-                + "from the drive's root, as \"bfs snapshot diff\" prints it");
+                + "drive, and may show another directory now, or is another user's. In a working directory outside "
+                + "the mount, give PATH from the drive's root, as \"bfs snapshot diff\" prints it");
         }
     }
 
