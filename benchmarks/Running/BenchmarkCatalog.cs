@@ -24,7 +24,7 @@ internal static class BenchmarkCatalog
 
     public static IReadOnlyList<Benchmark> All(Action<BenchmarkSettings, Results>[] protocolParts) =>
     [
-        new("overview", "The README's workloads beside NO-REP, GlusterFS and CephFS; takes about half an hour",
+        new("overview", "The README's workloads beside NO-REP, GlusterFS and CephFS; takes about 40 minutes",
             BenchmarkOptions.Systems | BenchmarkOptions.Rounds | BenchmarkOptions.Megabytes | BenchmarkOptions.NoQuick,
             [OverviewBenchmark.Run, (_, results) => OverviewReport.AddRatios(results)])
         {

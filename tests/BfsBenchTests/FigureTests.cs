@@ -44,6 +44,20 @@ public sealed partial class FigureTests
     }
 
     [Fact]
+    public void The_table_of_the_README_has_every_ratio_of_the_overview()
+    {
+        string readme = File.ReadAllText(Path.Combine(Project.Root, "README.md"));
+        BarGroup[] rows = OverviewReport.Ratios(Results.Read(Path.Combine(Project.Root, "docs/figures/overview.json")));
+        Assert.NotEmpty(rows);
+        foreach (BarGroup row in rows)
+        {
+            Dictionary<string, string> cells = row.Bars.ToDictionary(b => b.Name, b => ResultTable.Text(b.Value));
+            string ratios = string.Join(" | ", OverviewReport.Others.Select(s => cells.GetValueOrDefault(s, "-")));
+            Assert.Contains($"| {row.Name} | {ratios} |", readme, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
     public void Each_file_of_figures_has_its_command_on_the_page() => Assert.Equal(
         Directory.GetFiles(Path.Combine(Project.Root, "docs", "figures"), "*.json", SearchOption.AllDirectories)
             .Select(f => Path.GetRelativePath(Project.Root, f)).Order(StringComparer.Ordinal),
@@ -66,7 +80,14 @@ public sealed partial class FigureTests
         column.Split(" / ") is [var over, var under]
         ? [.. figures.Where(f => f.System == over).Join(figures.Where(f => f.System == under), f => f.Benchmark,
             f => f.Benchmark, (a, b) => (a.Value / b.Value).ToString("0.00", CultureInfo.InvariantCulture))]
-        : [.. figures.Where(f => f.System == column.Split(':')[0]).Select(f => ResultTable.Text(f.Value))];
+        : [.. figures.Where(f => f.System == column.Split(':')[0]).SelectMany(Texts)];
+
+    /// <summary>A cell has the median, alone or with its range.</summary>
+    private static string[] Texts(Figure figure)
+    {
+        string median = ResultTable.Text(figure.Value);
+        return [median, $"{median} ({ResultTable.Text(figure.Min)}–{ResultTable.Text(figure.Max)})"];
+    }
 
     [GeneratedRegex(@"--json (docs/figures/\S+\.json)")]
     private static partial Regex FigureFile();

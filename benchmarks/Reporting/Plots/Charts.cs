@@ -70,6 +70,8 @@ internal static class Charts
         {
             series.BaseValue = 1;
         }
+        // The longest bar's label needs room.
+        plot.Model.Axes.OfType<LogarithmicAxis>().Single().MaximumPadding = 0.25;
         return plot;
     }
 
