@@ -5,7 +5,7 @@ set -euo pipefail
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 . "$BFS_ROOT/scripts/common.sh"
 
-# The last release with a Debian package.
+# The last release whose package owns /usr/bin/bfs. Later ones are upgraded as the present one is reinstalled.
 release=8c01875
 
 usage() {
@@ -19,7 +19,7 @@ Checks the tarball, the Debian package and the .NET tool for this machine; as ro
   - with the project's directory hidden, each of them makes a cluster, mounts its drive and copies files.
 
   --packages DIR   what scripts/package.sh has made (default: it makes them now)
-  --released FILE  the Debian package of the last release (default: it is built from the project's history)
+  --released FILE  the Debian package of an earlier release (default: 0.1.0, built from the project's history)
   --user NAME      who does it, with access to /dev/fuse (default: games)
   --help           this text
 END
@@ -118,7 +118,7 @@ check_coexistence() {
   step nobody --purge bfs bfs-drive
 
   dpkg --compare-versions "$(dpkg-deb -f "$deb" Version)" gt "$(dpkg-deb -f "$released" Version)" ||
-    die "the version is not above that of the last release"
+    die "the version is not above that of the earlier release"
   step bfs-drive --install "$released"
   step bfs-drive --install "$deb"
   step bfs-drive --install "$released"
@@ -144,7 +144,7 @@ try() {
       "$bfs" mount "$drive"
       cp -r /etc/ssl "$drive"/copy 2>/dev/null || true
       diff -r /etc/ssl/certs "$drive"/copy/certs
-      "$bfs" status --check
+      "$bfs" status --wait 120 --check
       "$bfs" umount "$drive"
       "$bfs" cluster stop
       trap - EXIT' - "$command" "$drive"
@@ -153,6 +153,8 @@ try() {
 packages="" released="" user=games
 read_options "packages released user" "$@"
 [ "$(id -u)" = 0 ] || die "only root can hide directories and be somebody else"
+setpriv --reuid "$user" --regid "$user" --clear-groups test -r /dev/fuse -a -w /dev/fuse ||
+  die "$user cannot open /dev/fuse: give it the usual mode, 666, or name another user with --user"
 
 case $(uname -m) in
   x86_64) rid=linux-x64 architecture=amd64 ;;
@@ -165,7 +167,7 @@ chmod 755 "$scratch"
 packages_unless_given "$rid" tool
 require_sdk
 if [ -z "$released" ]; then
-  say "building the package of the last release"
+  say "building the package of release $release"
   mkdir "$scratch/release"
   git -C "$BFS_ROOT" archive "$release" | tar x -C "$scratch/release" || die "there is no commit $release here"
   "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
