@@ -13,6 +13,7 @@ Boots Debian 12's kernel (Linux 6.1) in QEMU and runs the tests that mount drive
 and sees this machine's files read-only, so run ./test.sh once before: it installs what the tests need. On x86-64.
 
   FILTER           only these tests, in the options of xunit's runner: -class NAME, -method '*PATTERN*'
+                   (default: all but those of Category=Long, like ./test.sh)
   --kernel FILE    a linux-image package (default: this machine's, which must run Debian 12; it is downloaded
                    to ~/.cache/bfs, not installed)
   --kvm            use KVM, which is many times faster than emulation but hangs on some virtual machines
@@ -133,6 +134,7 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+[ ${#filter[@]} -gt 0 ] || filter=(-trait- Category=Long)
 [ "$(uname -m)" = x86_64 ] || die "the virtual machine runs this machine's programs, and is an x86-64"
 [ -z "$kernel" ] || [ -f "$kernel" ] || misused "there is no file $kernel"
 
@@ -144,7 +146,7 @@ if ! command -v qemu-system-x86_64 >/dev/null || ! command -v depmod >/dev/null 
 fi
 if [ -n "$build" ]; then
   say "building ..."
-  output=$(dotnet build "$BFS_ROOT/BfsFs.sln" -c Release --nologo -v quiet 2>&1) || die "$output"
+  output=$(run_sdk build "$BFS_ROOT/BfsFs.sln" -c Release --nologo -v quiet 2>&1) || die "$output"
   touch "$BFS_STAMP" "$BENCH_STAMP" "$COMPARISON_STAMP"
 fi
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/bfs
