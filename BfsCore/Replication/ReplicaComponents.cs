@@ -66,7 +66,7 @@ internal sealed class ReplicaComponents
         var histories = new HistoryDigests(config, core.Marks, core.ReceiptKey, pages, machine);
         var diskReports = new DiskReports(core, histories, disk);
         Durable = new(config, core.Clock, core.ReceiptKey, core.Voter, machine, leases, replies, disk, bound, Mark,
-            diskReports);
+            diskReports, new NextRequests(core, machine, pending));
         var diskClaims = new DiskClaims(core.N, machine, histories, disk);
         Sync = new(core, machine, disk, bound, Mark, diskReports, diskClaims, Durable);
         var writeback = new Writeback(config, core.Clock, core.Host, machine, disk, traffic, ports.Log);

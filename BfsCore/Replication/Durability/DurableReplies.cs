@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, ReceiptKey receiptKey, Voter voter,
     StateMachine machine, LeaseTable leases, ReplySender replies, DiskProgress disk, BoundPrefix bound,
-    DurabilityMark mark, DiskReports reports)
+    DurabilityMark mark, DiskReports reports, NextRequests nextRequests)
 {
     /// <summary>Stand for the last member change, checkpoint and registration among the slots that wait.</summary>
     private const int MemberChangePlace = -1, CheckpointPlace = -2, RegistrationPlace = -3;
@@ -127,9 +127,9 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
 
     private bool MustWait(int place, bool durable)
     {
-        if (_waiting.Count > 0)
+        if (_waiting.Count > 0 && _waiting.Remove(place) && _waiting.Count == 0)
         {
-            _waiting.Remove(place);
+            _reportDeadlineMicros = long.MaxValue;
         }
         if (!durable || machine.ExecutedThrough(place) <= disk.Durable)
         {
@@ -177,10 +177,10 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
     {
         _reportDeadlineMicros = long.MaxValue;
         bool overdue = false;
-        foreach ((_, long repliedMicros) in _waiting.Values.Where(w => w.RepliedMicros > 0))
+        foreach ((int place, (_, long repliedMicros)) in _waiting.Where(w => w.Value.RepliedMicros > 0))
         {
             long deadline = repliedMicros + DurabilityMark.LaggardMicros;
-            overdue |= deadline <= clock.Micros;
+            overdue = overdue || (deadline <= clock.Micros && !nextRequests.HasArrived(place));
             _reportDeadlineMicros =
                 Math.Min(_reportDeadlineMicros, deadline > clock.Micros ? deadline : long.MaxValue);
         }

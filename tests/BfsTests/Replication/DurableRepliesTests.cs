@@ -49,4 +49,26 @@ public sealed class DurableRepliesTests
             }
         }
     }
+
+    /// <summary>Only the next request of the same slot shows that the client has all first replies.</summary>
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(1, true)]
+    public void Replicas_report_their_disks_unless_the_next_request_of_the_slot_has_arrived(int nextClient,
+        bool mustReport)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        byte[] operation = [(byte)'a', 16, 0];
+        Assert.True(cluster.Clients[0].TryInvoke(operation, RequestKind.Durable, tag: 1));
+        cluster.Pass(4 * StepMicros, StepMicros);
+        Assert.Contains(1, cluster.Results[0].Completed);
+        List<byte[]> reports = cluster.Record((_, _, bytes) => bytes.Is(MessageTag.OnDisk),
+            passes: (_, _, bytes) => !bytes.Is(MessageTag.Prepare));
+
+        Assert.True(cluster.Clients[nextClient].TryInvoke(operation, RequestKind.Durable, tag: 2));
+        cluster.Pass(DurabilityMark.LaggardMicros + StepMicros, StepMicros);
+
+        Assert.DoesNotContain(2, cluster.Results[nextClient].Completed);
+        Assert.Equal(mustReport, reports.Count > 0);
+    }
 }
