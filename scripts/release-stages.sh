@@ -130,8 +130,9 @@ stage_profiles() {
 stage_soak() {
   step coded-encrypted scripts/soak.sh --minutes 60 --data coded --encrypted --search
   step copies scripts/soak.sh --minutes 20 --data copies
-  # On so small a drive the programs reuse freed space many times.
-  step reuse scripts/soak.sh --minutes 15 --data coded --size 384M --faults power
+  # A chunk's slot is reused after a minute. Pages are allocated in a circle, so their drive must be small.
+  step reused-slots scripts/soak.sh --minutes 15 --data coded --size 384M --faults power
+  step reused-pages scripts/soak.sh --minutes 20 --data pages --size 256M --faults power
   step concurrency scripts/soak.sh --minutes 30 --concurrency
 }
 

@@ -119,7 +119,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     {
         (double End, int Millis)[] syncs = run.Observer.Syncs;
         yield return $"{nemesis.StallsMillis.Count} primaries killed in {run.History.Seconds:F0} s; {rounds} rounds of "
-            + $"work; {syncs.Length} writes synced; {run.Observer.Reads} files read";
+            + $"work; {run.Observer.WrittenBytes >> 20} MiB written; {syncs.Length} writes synced; "
+            + $"{run.Observer.Reads} files read";
         if (snapshots is not null)
         {
             yield return snapshots.Summary;

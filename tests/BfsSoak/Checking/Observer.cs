@@ -20,6 +20,7 @@ internal sealed class Observer(History history) : IDisposable
     private readonly List<string> _recent = [];
     private readonly SortedDictionary<string, int> _errors = [];
     private Finding? _suspicion;
+    private long _writtenBlocks;
 
     /// <summary>The first violation; its evidence ends with the line that shows it.</summary>
     public Finding? Violation { get; private set; }
@@ -36,6 +37,9 @@ internal sealed class Observer(History history) : IDisposable
     public string Tally => Current(() => _programs.Tally);
 
     public (double End, int Millis)[] Syncs => Current(_syncs.ToArray);
+
+    /// <summary>What the writers have tried to write; real programs add to that.</summary>
+    public long WrittenBytes => Current(() => _writtenBlocks * Blocks.Size);
 
     public string[] Files => Current(() => _checker.Files.ToArray());
 
@@ -123,6 +127,7 @@ internal sealed class Observer(History history) : IDisposable
         switch (entry.Step)
         {
             case Step.Write or Step.Truncate:
+                _writtenBlocks += entry.Step == Step.Write ? entry.Number(1) : 0;
                 _firstUnsynced.TryAdd(entry.Actor, entry.Seconds);
                 _recent.Remove(entry.Subject);
                 _recent.Add(entry.Subject);
