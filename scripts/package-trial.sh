@@ -20,7 +20,7 @@ Checks the tarball, the Debian package and the .NET tool for this machine; as ro
 
   --packages DIR   what scripts/package.sh has made (default: it makes them now)
   --released FILE  the Debian package of an earlier release (default: 0.1.0, built from the project's history)
-  --user NAME      who does it, with access to /dev/fuse (default: games)
+  --user NAME      who does it (default: games)
   --help           this text
 END
 }
@@ -153,8 +153,6 @@ try() {
 packages="" released="" user=games
 read_options "packages released user" "$@"
 [ "$(id -u)" = 0 ] || die "only root can hide directories and be somebody else"
-setpriv --reuid "$user" --regid "$user" --clear-groups test -r /dev/fuse -a -w /dev/fuse ||
-  die "$user cannot open /dev/fuse: give it the usual mode, 666, or name another user with --user"
 
 case $(uname -m) in
   x86_64) rid=linux-x64 architecture=amd64 ;;
@@ -206,6 +204,9 @@ export -f try say
 export scratch user BFS_ROOT
 unshare --mount bash -euo pipefail -c '
   mount -t tmpfs none "$BFS_ROOT"
+  # Without udev, only root can open the device. This namespace gets a node with the usual mode.
+  mknod -m 666 "$BFS_ROOT/fuse" c 10 229
+  mount --bind "$BFS_ROOT/fuse" /dev/fuse
   try tool "$scratch/tool/bfs"
   # The others bring a runtime.
   mount -t tmpfs none "$(dirname "$(readlink -f "$(command -v dotnet)")")"
