@@ -128,7 +128,7 @@ stage_profiles() {
 }
 
 stage_soak() {
-  step coded-encrypted scripts/soak.sh --minutes 60 --data coded --encrypted --search
+  step coded-encrypted scripts/soak.sh --minutes 60 --data coded --encrypted --search --size 1G
   step copies scripts/soak.sh --minutes 20 --data copies
   # A chunk's slot is reused after a minute. Pages are allocated in a circle, so their drive must be small.
   step reused-slots scripts/soak.sh --minutes 15 --data coded --size 384M --faults power

@@ -63,7 +63,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             Fault.Tcp, Fault.Force], "root, and namespaces with veth devices", () => run.Options.Isolated);
         LeaveOut([Fault.Power, Fault.Full], "loop devices and ext4", () => Disk.IsPossible(run));
         LeaveOut([Fault.Fragment, Fault.Forge], "--data copies or coded", () => run.Options.HasChunks);
-        LeaveOut([Fault.Rescue, Fault.Visit], "a drive that is not encrypted", () => !run.Options.IsEncrypted);
+        LeaveOut([Fault.Rescue, Fault.Visit, Fault.Forge], "a drive that is not encrypted",
+            () => !run.Options.IsEncrypted);
         LeaveOut([Fault.Slow], "tc and its tbf queue", () => Network.CanShape);
         LeaveOut([Fault.Address], "IPv6", () => Network.CanUseIPv6);
         LeaveOut([Fault.Nat, Fault.Tcp], "nft", () => Network.CanTranslate);

@@ -28,6 +28,9 @@ internal static class Blocks
     private const int HeaderBytes = 64;
     private const int EncryptedBytes = 4064;
 
+    /// <summary>Within a block, the borders of encrypted blocks are at multiples of this.</summary>
+    private const int BorderStep = 32;
+
     private static bool IsEncrypted => Environment.GetEnvironmentVariable(EncryptedVariable) is not null;
 
     public static byte[] Make(string path, int first, int count, int version)
@@ -77,8 +80,10 @@ internal static class Blocks
         {
             return Hole;
         }
+        // A block that is not in its place has the zeros of the place that its header names.
+        int header = block.AsSpan().IndexOfAnyExcept((byte)0) / BorderStep * BorderStep;
+        Range content = ContentOf(Math.Max(0, BinaryPrimitives.ReadInt32LittleEndian(block.AsSpan(header))));
         // An append, which is atomic, does not know its place, and so fills its whole block.
-        Range content = ContentOf(index);
         if (!block.AsSpan(..content.Start).ContainsAnyExcept((byte)0)
             && !block.AsSpan(content.End..).ContainsAnyExcept((byte)0))
         {

@@ -64,9 +64,9 @@ internal sealed class Reversion(Run run, Clients clients, Snapshots snapshots)
         bool removes = variant / 4 % 3 == 0;
         run.Sleep(vandal == author ? 0 : CacheMillis);
         vandal.Insist("revert", (removes ? Remove : Spoil) + Sync, Tree);
-        UpdateRestorer();
+        Machine restorer = PrepareRestorer(author);
         Task<(Outcome Outcome, JsonNode? Json)> restore = Task.Factory.StartNew(
-            () => Restorer.Json("snapshot restore", snapshot, Tree), TaskCreationOptions.LongRunning);
+            () => restorer.Json("snapshot restore", snapshot, Tree), TaskCreationOptions.LongRunning);
         return new ActiveFault($"{(removes ? "removed" : "spoiled")} a directory, and began to restore {snapshot}",
             Check: () =>
             {
@@ -79,15 +79,23 @@ internal sealed class Reversion(Run run, Clients clients, Snapshots snapshots)
                 if (outcome.Failed)
                 {
                     run.Say($"  repeating the restore: {outcome.Output.Split('\n')[^1]}");
-                    UpdateRestorer();
-                    result = Restorer.InsistOnJson("snapshot restore", snapshot, Tree);
+                    result = PrepareRestorer(author).InsistOnJson("snapshot restore", snapshot, Tree);
                 }
                 Verify(original, result!);
             });
     }
 
-    /// <summary>It may have missed several replacements. The keeper follows them after each episode.</summary>
-    private void UpdateRestorer() => snapshots.Keeper.Machine.Give(Restorer, "cluster.json", "members");
+    private Machine PrepareRestorer(Mount author)
+    {
+        if (run.Options.IsEncrypted)
+        {
+            // Only a mount can encrypt the path.
+            return author.Client.Machine;
+        }
+        // It may have missed several replacements. The keeper follows them after each episode.
+        snapshots.Keeper.Machine.Give(Restorer, "cluster.json", "members");
+        return Restorer;
+    }
 
     private void Verify(string original, JsonNode result)
     {

@@ -79,6 +79,9 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     /// <summary>Gives a new machine a founding client's key, for commands.</summary>
     public Client EnrollSpare(string name) => Enroll(name, FreshClient + ++_spares, guest: false);
 
+    /// <summary>Gives a client's new mount the keys, if the drive is encrypted.</summary>
+    public void Unlock(Client client) => _encryption.Open(client);
+
     public Mount Founder(int variant) => Founders[variant % Founders.Length];
 
     /// <returns>What was done; null if the cluster has no place left.</returns>
@@ -293,7 +296,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         // mkdir fails on the mount point of a dead relay, which "bfs mount" has to clear.
         _ = Command.Run("mkdir", client.MountPoint);
         Mount mount = new(run, client, $"{client.Machine.Name}.{Interlocked.Increment(ref _lives)}");
-        _encryption.Open(client);
+        Unlock(client);
         return mount;
     }
 

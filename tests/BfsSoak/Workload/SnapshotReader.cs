@@ -80,6 +80,7 @@ internal sealed class SnapshotReader(Run run, Clients clients)
         foreach (Known snapshot in _known)
         {
             client.Machine.Insist("mount", client.MountPoint, "-o", $"snapshot={snapshot.Name}");
+            clients.Unlock(client);
             Array.ForEach(snapshot.Files, subject => Worker.Read(run.History, $"{client.Machine.Name}/read", subject,
                 Path.Combine(client.MountPoint, CopyModel.Split(subject).Path)));
             Compare(snapshot, client.MountPoint);
