@@ -15,7 +15,8 @@ public sealed class CopiedKeyTests : ClusterTest
     public Task The_mount_with_the_older_counter_gets_an_error_with_a_remedy() => Task.Run(() =>
     {
         Cluster.Start("--size", "64M", "--clients", "1");
-        string first = Cluster.Mount("first");
+        // The unmount must report the error although the mount table does not name the cluster.
+        string first = Cluster.Mount("first", "-o", "fsname=mine");
         Cluster.Work(first, "echo one > file; sync file");
 
         // The other machine's clock was ahead once, so the first does not overtake it by itself.

@@ -25,7 +25,7 @@ internal static class UnmountCommand
         Option<string?> cluster = new("--cluster")
         {
             Description = "The cluster's directory (default: "
-                + (OperatingSystem.IsLinux() ? "what the mount table says)" : "$BFS_HOME, or ~/.bfs)"),
+                + (OperatingSystem.IsLinux() ? "what the mount table says, or else " : "") + "$BFS_HOME, or ~/.bfs)",
             HelpName = "DIR"
         };
         Option<bool> lazy =
@@ -62,10 +62,7 @@ internal static class UnmountCommand
             throw new CommandException(entry is null ? $"nothing is mounted on {mountPoint}"
                 : $"{mountPoint} has a file system of type {entry.FileSystemType}, not a BFS drive");
         }
-        if (entry.Source != SourcePrefix && entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal))
-        {
-            cluster ??= entry.Source[SourcePrefix.Length..];
-        }
+        cluster ??= ClusterOf(entry);
         ClusterDirectory? directory = cluster is null ? null : new ClusterDirectory(cluster);
         ClusterConfig? config = directory is not null && File.Exists(directory.ClusterFile)
             ? ClusterFile.Read(directory.ClusterFile) : null;
@@ -84,11 +81,28 @@ internal static class UnmountCommand
         }
         Output.Say(config is not null && relay is null
             ? $"cleared the stale mount on {mountPoint}: its relay had died" : $"unmounted {mountPoint}");
+        if (config is null)
+        {
+            Output.Warn("the drive's cluster was not found, so its last changes may not be at the replicas yet; see "
+                + "the relay's log, and name the cluster with --cluster next time");
+        }
         if (stopStarted && config is not null)
         {
             ClusterCommands.StopIfStartedForMount(directory!, config);
         }
         return 0;
+    }
+
+    /// <summary>With the option fsname, the source does not name the cluster.</summary>
+    [SupportedOSPlatform("linux")]
+    private static string? ClusterOf(MountEntry entry)
+    {
+        if (entry.Source != SourcePrefix && entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal))
+        {
+            return entry.Source[SourcePrefix.Length..];
+        }
+        string usual = HomePath.Expand(ClusterDirectory.DefaultPath);
+        return RunningRelay.All(new ClusterDirectory(usual)).Any(r => r.MountPoint == entry.MountPoint) ? usual : null;
     }
 
     private static int UnmountOnWindows(string mountPoint, string? cluster, bool lazy)
