@@ -69,7 +69,9 @@ internal sealed class ClaimChecker(ClusterConfig config, Machine[] machines)
 
     private void CheckReply(Machine machine, in Reply reply)
     {
-        if ((reply.Flags & ~ReplyFlags.DigestOnly) != ReplyFlags.None
+        // The ledger lacks a refusal's batch. An entry of that request is one that a power failure has undone.
+        bool isRefusal = reply.HasResult && reply.Result.IsEmpty;
+        if (isRefusal || (reply.Flags & ~ReplyFlags.DigestOnly) != ReplyFlags.None
             || !_durable.TryGetValue((reply.Client, reply.Slot, reply.Session, reply.Timestamp), out int number)
             || !_executions.TryGetValue((reply.Client, number), out HashSet<LedgerEntry>? entries))
         {
