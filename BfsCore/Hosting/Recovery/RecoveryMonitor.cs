@@ -467,7 +467,11 @@ internal sealed class RecoveryMonitor : IDisposable
         finally
         {
             (_run, _runStop, _sayProgress) = (null, null, null);
-            if (EndsWithReplica && !_replica.IsRunning)
+            if (!_replica.IsRunning && _check.HasMovedIn(_settings.Read()))
+            {
+                _ = Task.Run(FollowMoveAsync, CancellationToken.None);
+            }
+            else if (EndsWithReplica && !_replica.IsRunning)
             {
                 End();
             }
@@ -547,7 +551,7 @@ internal sealed class RecoveryMonitor : IDisposable
     {
         if (code == ReplicaArguments.Moved)
         {
-            // A recovery in progress restarts the replica itself.
+            // A recovery in progress restarts the replica itself, if its new address is here.
             if (_run is null)
             {
                 _ = Task.Run(FollowMoveAsync);

@@ -12,7 +12,8 @@ internal sealed record RecoveryCause(string Cause, string? Who);
 
 /// <summary>
 /// One recovery (§4.3.2, the phases of Table 8.11): the replica saves its state and exits, its files are verified, and
-/// it is restarted. It does the rest itself, under observation. Whatever fails, a restart is attempted.
+/// it is restarted. It does the rest itself, under observation. Whatever fails, a restart is attempted, unless
+/// the replica has moved away.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitoredReplica replica,
@@ -167,6 +168,11 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
     {
         for (int attempt = 1, blamed = 0; ; attempt++)
         {
+            if (!replica.IsRunning && check.HasMovedIn(settings.Read()))
+            {
+                // It may belong on another machine now, and two copies of a replica must never run.
+                await check.RunAsync().ConfigureAwait(false);
+            }
             try
             {
                 _failure = null;

@@ -32,6 +32,9 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
     public bool StateWasAltered =>
         _hasFitted && new StateFiles(directory.Replica(id)).FirstMismatch(_running) is not null;
 
+    /// <summary>Whether the replica has another address there than at its last start or check.</summary>
+    public bool HasMovedIn(ClusterConfig config) => MemberChain.Moved(_running, config).Any(moved => moved.Id == id);
+
     /// <summary>Starts the replica, and notes the configuration that it has read.</summary>
     public async Task ObserveStartAsync(Func<Task> start)
     {

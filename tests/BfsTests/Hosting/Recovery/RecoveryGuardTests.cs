@@ -322,6 +322,28 @@ public sealed class RecoveryGuardTests : IDisposable
     }
 
     [Fact]
+    public async Task A_replica_that_moves_away_during_its_recovery_is_not_started_again()
+    {
+        await StartAsync();
+        int starts = 0;
+        _replica.Boot = () =>
+        {
+            if (++starts == 1)
+            {
+                // The address is only bound. No start succeeds, so nothing is sent to it.
+                Keep(ChangeOf.Address(s_id, "192.0.2.1", 7000).ProposedTo(_config));
+            }
+            return new ControlLine { Kind = ControlLine.Failed };
+        };
+
+        RecoveryRecord record = await RecoverAsync(force: true);
+
+        Assert.Equal(1, starts);
+        Assert.Contains("192.0.2.1", record.Error, StringComparison.Ordinal);
+        ClusterFixture.WaitFor(() => _monitor!.Stopping.IsCancellationRequested);
+    }
+
+    [Fact]
     public async Task The_last_copy_is_not_compared_with_blank_replicas()
     {
         await StartAsync();
@@ -414,12 +436,13 @@ public sealed class RecoveryGuardTests : IDisposable
         File.WriteAllText(_directory.ClusterFile, File.ReadAllText(_directory.ClusterFile)
             .Replace("\"recoveryAlarmSeconds\": 120", "\"recoveryAlarmSeconds\": \"300\"", StringComparison.Ordinal));
 
-    private void RevokeClient()
+    private void RevokeClient() => Keep(new MemberChange { Number = 1, Principal = Limits.FirstClientId });
+
+    private void Keep(MemberChange change)
     {
         using var administrator =
             new KeySigner(KeyFiles.Read(_directory.AdministratorKey, _config.Administrator.Span), () => 0);
-        MemberFiles.Keep(_directory,
-            new MemberChange { Number = 1, Principal = Limits.FirstClientId }.SignedBy(administrator));
+        MemberFiles.Keep(_directory, change.SignedBy(administrator));
     }
 
     private void WriteMeta(Digest cluster) => File.WriteAllBytes(Meta, new StateMeta(Replica.StateBytes(_config) / 4096,
