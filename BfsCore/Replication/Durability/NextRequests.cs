@@ -16,7 +16,7 @@ internal sealed class NextRequests(ReplicaCore core, StateMachine machine, Pendi
             || IsProposed(client, slot);
     }
 
-    /// <summary>A backup learns of a small request from its batch. A faulty primary may put any request there.</summary>
+    /// <summary>A backup learns of a small request from its batch, into which a faulty primary may put any.</summary>
     private bool IsProposed(int client, int slot)
     {
         if (core.EntryInView(machine.LastExecuted.Next) is not { HasPrePrepare: true } entry)
