@@ -17,8 +17,9 @@ public sealed class SoakTests : ClusterTest
         string report = Cluster.PathOf("report");
         Cluster.Script("scripts/soak.sh", ["--seed", "7", "--kills", "1", "--size", "512M", "--report", report,
             "--faults", "power,revoke,recover,cut,relay,config,kill", .. TestedCluster.Options]).Succeeded();
-        Assert.Matches(new Regex("^1 primaries killed in [0-9]+ s; [1-9][0-9]* rounds of work; [1-9][0-9]+ writes "
-            + "synced; [1-9][0-9]+ files read$", RegexOptions.Multiline), File.ReadAllText(report));
+        Assert.Matches(new Regex("^1 primaries killed in [0-9]+ s; [1-9][0-9]* rounds of work; [0-9]+ MiB "
+            + "written; [1-9][0-9]+ writes synced; [1-9][0-9]+ files read$", RegexOptions.Multiline),
+            File.ReadAllText(report));
     }
 
     [Fact]
