@@ -27,7 +27,7 @@ public sealed class CopiedKeyTests : ClusterTest
         Assert.Contains("Input/output error", Cluster.Work("/", $"! (echo two > {first}/new && sync {first}/new)"));
         Assert.Contains(Reason, RelayLog);
         Cluster.Work(second, "echo three >> file; sync file");
-        Assert.Contains(Reason, Cluster.Bfs("unmount", first).Error);
+        Assert.Contains(Reason, Cluster.MountScript("--unmount", first).Error);
         Bfs("unmount", second);
 
         // As from a snapshot: the counter is behind, and so is the clock.
