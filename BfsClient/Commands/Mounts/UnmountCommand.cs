@@ -83,8 +83,8 @@ internal static class UnmountCommand
             ? $"cleared the stale mount on {mountPoint}: its relay had died" : $"unmounted {mountPoint}");
         if (config is null)
         {
-            Output.Warn("the drive's cluster was not found, so its last changes may not be at the replicas yet; see "
-                + "the relay's log, and name the cluster with --cluster next time");
+            Output.Warn("the drive's relay was not found, so its last changes may not be at the replicas; see the "
+                + "relay's log, and next time use: bfs unmount --cluster DIR");
         }
         if (stopStarted && config is not null)
         {
@@ -102,7 +102,16 @@ internal static class UnmountCommand
             return entry.Source[SourcePrefix.Length..];
         }
         string usual = HomePath.Expand(ClusterDirectory.DefaultPath);
-        return RunningRelay.All(new ClusterDirectory(usual)).Any(r => r.MountPoint == entry.MountPoint) ? usual : null;
+        try
+        {
+            IReadOnlyList<RunningRelay> relays = RunningRelay.All(new ClusterDirectory(usual));
+            return relays.Any(relay => relay.MountPoint == entry.MountPoint) ? usual : null;
+        }
+        catch (Exception e) when (e is ClusterFileException or IOException or UnauthorizedAccessException)
+        {
+            // The drive may belong to another cluster, and must still be unmounted.
+            return null;
+        }
     }
 
     private static int UnmountOnWindows(string mountPoint, string? cluster, bool lazy)
