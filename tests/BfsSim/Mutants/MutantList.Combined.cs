@@ -123,7 +123,7 @@ public static partial class MutantList
             Seeds = 10_000,
         },
         new("image-safe", "a request in an image is not safe by that alone", "durability.md, What is on the disks",
-            Engine("StateMachine/StateMachine"), "_inherited = pages.LastCheckpoint", "pages.LastCheckpoint"),
+            Engine("StateMachine/StateMachine"), "_inherited = pages.LastCheckpoint", "_inherited = default"),
         new("delayed-safe", "a reply that waited for leases is checked against the disks again",
             "durability.md, What is on the disks", Engine("Durability/DurableReplies"),
             "if (MustWait(place, _answering.GetValueOrDefault(place).Durable)) { SendReady(); } else",
