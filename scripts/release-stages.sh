@@ -16,7 +16,8 @@ in_clone() {
 # mount_twice: what was written through ./mount.sh is there at the next mount.
 mount_twice() {
   local drive=$clone/drive work code=0
-  trap './bfs unmount --lazy "$clone/drive"; ./bfs cluster stop --force; rm -rf -- "$clone"' EXIT
+  # In a trap "set -e" applies again, and after a success there is nothing to unmount.
+  trap './bfs unmount --lazy "$clone/drive" || true; ./bfs cluster stop --force || true; rm -rf -- "$clone"' EXIT
   for work in "cp -r" "diff -r"; do
     ./mount.sh "$drive" && $work docs "$drive/docs" || code=1
     ./mount.sh --unmount "$drive" || code=1
