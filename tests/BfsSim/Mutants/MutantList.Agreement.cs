@@ -8,7 +8,7 @@ public static partial class MutantList
         new("prepared-quorum", "a prepared certificate has 2f prepares of others (2f-1 suffice)", "§2.3.3",
             Engine("Ordering/CommitRules"), ">= core.Quorums.Prepares(PrimaryCounts(entry)))",
             ">= core.Quorums.Prepares(PrimaryCounts(entry)) - 1)"),
-        new("anew-quorum", "a second proposal for a number takes one prepare more", "§3.2.2",
+        new("reproposal-quorum", "a re-proposal needs one more prepare", "§3.2.2",
             Engine("Ordering/CommitRules"), "return !entry.IsReproposal;", "return true;")
         {
             Profile = SimProfiles.DoubterName,
