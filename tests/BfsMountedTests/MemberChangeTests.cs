@@ -18,7 +18,7 @@ public sealed class MemberChangeTests : ClusterTest
         Replace(1);
         Replace(2);
         // Replica 0's monitor started before the replacements, and must reach the new machines.
-        Bfs("recover", "0");
+        Cluster.Recover(0).Succeeded();
 
         string laptop = CopyOfCluster("laptop");
         Assert.Contains("client 1032", Bfs("client", "add", "--name", "laptop"));

@@ -57,6 +57,8 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         return int.Parse(output, null);
     }
 
+    private string Recover(int id) => Cluster.Recover(id).Succeeded().Output;
+
     private void Failed(int code, string message, params string[] arguments)
     {
         CommandResult result = Cluster.Bfs(arguments);
@@ -75,7 +77,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         for (int id = 0; id < TestedCluster.N; id++)
         {
             int pid = Cluster.PidOf(id)!.Value;
-            CommandResult result = Cluster.Bfs("recover", $"{id}").Succeeded();
+            CommandResult result = Cluster.Recover(id).Succeeded();
             Assert.NotEqual(pid, Cluster.PidOf(id));
             Assert.All(s_phases, phase => Assert.Contains(phase, result.Output, StringComparison.Ordinal));
             RecoveryRecord record = Assert.Single(Records(id));
@@ -112,7 +114,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         Cluster.PassCheckpoint(drive);
         DamageMemory(Cluster.PidOf(2)!.Value, 2000);
         Assert.Equal(before, Cluster.Work(drive, "cat d/* | sha256sum"));
-        string output = Bfs("recover", "2");
+        string output = Recover(2);
         RecoveryRecord record = Records(2).Single(r => r.Cause == "operator");
         Assert.InRange(record.PagesCorrupt, 100, 2000);
         Assert.Equal(record.PagesCorrupt, record.CorruptPages.Count);
@@ -145,9 +147,9 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
             printf N | dd of=state.image bs=1 seek=$at conv=notrunc status=none
             """);
         Bfs("replica", "start", "2");
-        Assert.Contains("(/file)", Bfs("recover", "2"));
+        Assert.Contains("(/file)", Recover(2));
         Assert.Equal(1, Assert.Single(Records(2)).PagesCorrupt);
-        Bfs("recover", "2");
+        Recover(2);
         Assert.Equal(0, Records(2)[1].PagesCorrupt);
     }
 
@@ -169,7 +171,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         while (Cluster.LastStableCheckpoint() != checkpoint);
         DamageMemory(Cluster.PidOf(2)!.Value, 2000);
         Assert.Equal(before, Cluster.Work(drive, "sha256sum < f"));
-        Bfs("recover", "2");
+        Recover(2);
         Assert.Equal(before, Cluster.Work(drive, "sha256sum < f"));
         Cluster.PassCheckpoint(drive);
     }
@@ -182,7 +184,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         string before = Cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync .; sha256sum < file");
         string image = Path.Combine(Cluster.Files.Replica(new ReplicaId(2)), "state.image");
         Cluster.Work(drive, $"head -c 4096 /dev/urandom >> '{image}'");
-        Assert.Contains("fetched again", Bfs("recover", "2"));
+        Assert.Contains("fetched again", Recover(2));
         Assert.Single(Directory.GetDirectories(Cluster.Files.Evidence(new ReplicaId(2)), "state-*"));
         Assert.Equal(before, Cluster.Work(drive, "sha256sum < file"));
         Cluster.PassCheckpoint(drive);
@@ -195,7 +197,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         var program = new InstalledProgram(Cluster.Files, new ReplicaId(1));
         File.Delete(program.ProgramEntry);
         File.WriteAllText(program.ProgramEntry, "a Trojan horse");
-        Assert.Contains("BfsReplica.dll", Bfs("recover", "1"));
+        Assert.Contains("BfsReplica.dll", Recover(1));
         Assert.Equal("a Trojan horse",
             File.ReadAllText(Assert.Single(Assert.Single(Records(1)).ProgramFiles).SavedAs!));
     }
@@ -227,7 +229,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
     {
         Borrow();
         Cluster.Work("/", $"kill -STOP {Cluster.PidOf(2)}");
-        Bfs("recover", "2");
+        Recover(2);
         RecoveryRecord record = Assert.Single(Records(2));
         Assert.Equal(("recovered", false), (record.Outcome, record.StateSaved));
     }
@@ -336,7 +338,7 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
         {
             Cluster.Bfs("fault", "cut", $"{other}", "2").Succeeded();
         }
-        CommandResult recover = Cluster.Bfs("recover", "2");
+        CommandResult recover = Cluster.Recover(2);
         Assert.Equal(1, recover.ExitCode);
         Assert.Contains("ALARM", recover.Output + recover.Error);
         Assert.Contains("goes on trying", recover.Output + recover.Error);

@@ -112,6 +112,18 @@ internal sealed class ClusterFixture : IDisposable
             : Run("dotnet", [Program, .. arguments]);
     }
 
+    /// <summary>Runs "bfs recover" once it is admitted: on a busy machine another replica may be behind.</summary>
+    public CommandResult Recover(int replica)
+    {
+        CommandResult? result = null;
+        WaitFor(() =>
+        {
+            result = Bfs("recover", $"{replica}");
+            return !result.Error.Contains("wait until it takes part", StringComparison.Ordinal);
+        });
+        return result!;
+    }
+
     public CommandResult MountScript(params string[] arguments) => Script("mount.sh", arguments);
 
     /// <summary>Runs one of the project's scripts.</summary>
