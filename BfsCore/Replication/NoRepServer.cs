@@ -221,8 +221,9 @@ public sealed class NoRepServer : IServerEngine
 
     private void Execute(in Request request, int client, long time)
     {
-        _replies.AdvanceTime(time, _config);
-        int length = _service.Execute(Context(request.Client, readOnly: false), request.Operation, _result);
+        long stepBack = _replies.AdvanceTime(time, _config).Clock - time;
+        ExecutionContext context = Context(request.Client, readOnly: false) with { StepBackNanos = stepBack };
+        int length = _service.Execute(context, request.Operation, _result);
         _replies.Store(client, request.Slot, request.Session, request.Timestamp, default, _result.AsSpan(0, length));
         if (_replies.Version >= ProtocolFeatures.Verifiers)
         {

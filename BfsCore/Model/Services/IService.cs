@@ -68,6 +68,12 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
         init;
     }
 
+    /// <summary>
+    /// How far the batch's proposed time is behind <see cref="ClockNanos"/>, which stands still while it waits out a
+    /// step back; only in ordered executions.
+    /// </summary>
+    internal long StepBackNanos { get; init; }
+
     /// <summary>This step of background work may clear thousands of pages: the replicas' saves keep up.</summary>
     internal bool IsLargeStep { get; init; }
 

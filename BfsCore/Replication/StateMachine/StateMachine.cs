@@ -43,6 +43,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     /// <summary>The current batch's protocol version: the one in force before the batch.</summary>
     private int _version;
     private BatchTime _time;
+    private long _proposedNanos;
 
     /// <summary>The last reply of each slot, and agreed time: part of the state.</summary>
     public ReplyTable Replies { get; } = new(pages.Window(0, ReplyTable.SizeFor(config)), config);
@@ -265,6 +266,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
             TentativeView = entry.View;
         }
         _time = entry.ItemCount == 0 ? default : Replies.AdvanceTime(entry.TimeNanos, Settings);
+        _proposedNanos = entry.TimeNanos;
         return _time.Clock;
     }
 
@@ -364,6 +366,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         new(client, _time.Logical, ReadOnly: false, Parts: leases.Parts)
         {
             ClockNanos = _time.Clock,
+            StepBackNanos = _time.Clock - _proposedNanos,
             ElapsedNanos = _time.Elapsed,
             SpaceLimit = Replies.SpaceLimit,
             Rights = rights,

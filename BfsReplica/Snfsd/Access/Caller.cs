@@ -30,6 +30,9 @@ internal ref struct Caller
     /// <summary>Agreed wall-clock time, which may step back.</summary>
     public long ClockNanos;
 
+    /// <inheritdoc cref="ExecutionContext.StepBackNanos"/>
+    public long StepBackNanos;
+
     /// <summary>The change time that the mount has predicted; 0: the operation takes the agreed time.</summary>
     public long ChangeNanos;
 
@@ -236,6 +239,7 @@ internal ref struct Caller
         Client = client,
         ElapsedNanos = context.ElapsedNanos,
         ClockNanos = context.ClockNanos,
+        StepBackNanos = context.StepBackNanos,
         BaseNanos = long.MaxValue,
         Rules = volume.Super.Rules,
         Volume = volume,

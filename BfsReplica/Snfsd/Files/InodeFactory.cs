@@ -95,5 +95,5 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
     }
 
     private uint NextGeneration(scoped in Caller caller) => volume.Has(Feature.ClockGenerations)
-        ? volume.ChangeSuper().Generations.Next(caller.ClockNanos) : volume.ChangeSuper().NextGeneration++;
+        ? volume.ChangeSuper().Generations.Next(caller) : volume.ChangeSuper().NextGeneration++;
 }

@@ -134,6 +134,9 @@ internal enum Feature
 
     /// <summary>Directories may be encrypted; see <c>EncryptionRules</c>.</summary>
     Encryption = 9,
+
+    /// <summary>Handle generations keep moving while the agreed clock stands still.</summary>
+    MovingGenerations = 9,
 }
 
 /// <summary>

@@ -16,15 +16,29 @@ internal struct Generations
     /// </summary>
     private const long NanosPerTick = 8192;
 
+    /// <summary>A primary that proposes back and forth must not drive the counter round to old generations.</summary>
+    private const long MaxLeadNanos = 60_000_000_000;
+
     private long _lastTick;
-    private long _lastClockNanos;
+    private long _lastProposedNanos;
 
     /// <returns>Never 0, which is the root's.</returns>
-    public uint Next(long clockNanos)
+    public uint Next(scoped in Caller caller) => caller.Volume.Has(Feature.MovingGenerations)
+        ? Next(caller.ClockNanos, caller.ClockNanos - caller.StepBackNanos, MaxLeadNanos)
+        : Next(caller.ClockNanos, caller.ClockNanos, maxLeadNanos: 0);
+
+    private uint Next(long clockNanos, long proposedNanos, long maxLeadNanos)
     {
         // A counter that stayed hours ahead of a corrected clock would be a mere counter for that long.
-        long tick = Math.Max(clockNanos / NanosPerTick, clockNanos < _lastClockNanos ? 0 : _lastTick + 1);
-        (_lastTick, _lastClockNanos) = ((uint)tick == 0 ? tick + 1 : tick, clockNanos);
+        if (clockNanos / NanosPerTick > _lastTick || clockNanos < _lastProposedNanos)
+        {
+            (_lastTick, _lastProposedNanos) = ((clockNanos / NanosPerTick) - 1, clockNanos);
+        }
+        // The proposed time moves even while the agreed clock stands still. At half its rate, the clock catches up.
+        long moved = Math.Abs(proposedNanos - _lastProposedNanos) / (2 * NanosPerTick);
+        long room = ((clockNanos + maxLeadNanos) / NanosPerTick) - _lastTick;
+        long tick = _lastTick + Math.Max(1, Math.Min(moved, room));
+        (_lastTick, _lastProposedNanos) = ((uint)tick == 0 ? tick + 1 : tick, proposedNanos);
         return (uint)_lastTick;
     }
 }

@@ -51,7 +51,7 @@ internal sealed class Ledger
     {
         var hash = new TraceHash();
         foreach (long word in (ReadOnlySpan<long>)[(long)parent.Id, context.Client.Value, number, context.TimeNanos,
-            context.ClockNanos, context.ElapsedNanos, context.Version, context.SpaceLimit ?? -1,
+            context.ClockNanos, context.StepBackNanos, context.ElapsedNanos, context.Version, context.SpaceLimit ?? -1,
             context.Rights?.RootSquash == true ? 1 : 0, context.Rights?.AllowedUids.Count ?? 0])
         {
             hash.Add(word);

@@ -80,7 +80,7 @@ public static partial class MutantList
             Seeds = 5000,
         },
         new("handle-reuse", "file handles are not reused after a power failure", "durability.md, After a power failure",
-            "BfsReplica/Snfsd/Files/InodeFactory.cs", "volume.ChangeSuper().Generations.Next(caller.ClockNanos)",
+            "BfsReplica/Snfsd/Files/InodeFactory.cs", "volume.ChangeSuper().Generations.Next(caller)",
             "volume.ChangeSuper().NextGeneration++"),
         new("blank-restart", "blank replicas take no part in a cold restart", "durability.md, After a power failure",
             Engine("Restart/LogReplay"), "if (blank || records == 0) { core.Mode.BecomeBlank(); }",

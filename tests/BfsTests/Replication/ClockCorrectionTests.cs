@@ -33,6 +33,17 @@ public sealed class ClockCorrectionTests
         Assert.True(before.TimeNanos < corrected.TimeNanos && corrected.TimeNanos < _seen.Last.TimeNanos);
     }
 
+    [Fact]
+    public void The_service_learns_by_how_much_a_proposal_is_behind_the_clock_that_stands_still()
+    {
+        using var a = new AdministeredCluster(service: _ => _seen);
+        a.Work(1);
+        Assert.InRange(_seen.Last.StepBackNanos, 0, 10);
+        SetClocks(a, -8 * Second);
+        a.Work(1);
+        Assert.InRange(_seen.Last.StepBackNanos, 7 * Second, (8 * Second) + 10);
+    }
+
     /// <summary>Agreed time then lags by almost the allowed skew, which is too much for the fastest clock.</summary>
     [Fact]
     public void Three_replicas_whose_clocks_differ_keep_their_view_after_the_clocks_were_set_forward()

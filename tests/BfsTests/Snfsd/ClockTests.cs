@@ -9,6 +9,7 @@ public sealed class ClockTests : IDisposable
 {
     private const long Second = 1_000_000_000;
     private const long Hour = 3600 * Second;
+    private const long TickNanos = 8192;
 
     private readonly TestVolume _volume = new();
 
@@ -87,9 +88,53 @@ public sealed class ClockTests : IDisposable
     [Fact]
     public void No_generation_is_zero_or_given_twice_in_a_burst()
     {
-        Generations generations = default;
-        const long beforeWrap = ((1L << 32) - 50) * 8192;
-        uint[] given = [.. Enumerable.Range(0, 100).Select(_ => generations.Next(beforeWrap))];
+        _volume.NextTime = ((1L << 32) - 50) * TickNanos;
+        uint[] given = [.. Enumerable.Range(0, 100).Select(_ => NewGeneration(_volume, stepBackNanos: 0))];
         Assert.Equal(100, given.Where(generation => generation != 0).Distinct().Count());
+    }
+
+    /// <summary>Combined seed 286. Two volumes stand for the lost history and the new one.</summary>
+    [Theory]
+    [InlineData(0, 0)]
+    [InlineData(0, 1)]
+    [InlineData(60, 0)]
+    [InlineData(60, 1)]
+    public void A_power_failure_while_the_clock_stands_still_repeats_no_generation(int idleSeconds, int keptFiles)
+    {
+        uint[] History(long stepBackNanos)
+        {
+            using var volume = new TestVolume();
+            NewGeneration(volume, stepBackNanos: 0);
+            volume.NextTime += idleSeconds * Second;
+            for (int i = 0; i < keptFiles; i++)
+            {
+                NewGeneration(volume, 9 * Second);
+            }
+            return [.. Enumerable.Range(0, 10).Select(i => NewGeneration(volume, stepBackNanos - (i * 1_000_000)))];
+        }
+
+        Assert.Empty(History(8 * Second).Intersect(History(7 * Second)));
+    }
+
+    [Fact]
+    public void A_primary_that_proposes_back_and_forth_cannot_make_generations_wrap()
+    {
+        uint[] given = [.. Enumerable.Range(0, 100).Select(i => NewGeneration(_volume, i % 2 * 20 * Second))];
+        Assert.Equal(given.Distinct().Order(), given);
+        Assert.InRange((given[^1] - given[0]) * TickNanos, 0, 61 * Second);
+    }
+
+    [Fact]
+    public void Generations_of_version_8_count_on_while_the_clock_stands_still()
+    {
+        _volume.Version = 8;
+        uint first = NewGeneration(_volume, stepBackNanos: 0);
+        Assert.Equal(first + 1, NewGeneration(_volume, 8 * Second));
+    }
+
+    private static uint NewGeneration(TestVolume volume, long stepBackNanos)
+    {
+        volume.StepBackNanos = stepBackNanos;
+        return volume.Create(FileHandle.Root, $"{volume.NextTime}").Attributes(1).Handle.Generation;
     }
 }

@@ -92,6 +92,8 @@ internal sealed class TestVolume : IDisposable
     /// <summary>By how much the wall clock is ahead of that.</summary>
     public long ClockOffsetNanos { get; set; }
 
+    public long StepBackNanos { get; set; }
+
     /// <summary>What the hosts' disks can take.</summary>
     public long? SpaceLimit { get; set; }
 
@@ -148,6 +150,7 @@ internal sealed class TestVolume : IDisposable
             DataFragments = DataFragments,
             Version = Version,
             ClockNanos = _time + ClockOffsetNanos,
+            StepBackNanos = StepBackNanos,
         };
         Pages.ReadOnlyGuard = readOnly;
         ResultPages.Clear();
