@@ -240,7 +240,8 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
     {
         Borrow();
         Cluster.Work("/", $"kill -STOP {Cluster.PidOf(2)}");
-        using Process recover = Cluster.Launch(Path.Combine(Repository.Root, "bfs"), "recover", "2");
+        using Process recover = Cluster.Launch(Path.Combine(Repository.Root, "bfs"), "recover", "2",
+            "--force");
         ClusterFixture.WaitFor(() => File.Exists(Cluster.Files.RecoveryMark(new ReplicaId(2))));
         ClusterFixture.Kill(ProcessLock.HolderOf(Cluster.Files.MonitorLock(new ReplicaId(2)))!.Value);
         recover.WaitForExit();

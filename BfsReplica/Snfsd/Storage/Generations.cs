@@ -17,7 +17,7 @@ internal struct Generations
     private const long NanosPerTick = 8192;
 
     /// <summary>A primary that proposes back and forth must not drive the counter round to old generations.</summary>
-    private const long MaxLeadNanos = 60_000_000_000;
+    private const long MaxLeadNanos = 3600 * 1_000_000_000L;
 
     private long _lastTick;
     private long _lastProposedNanos;

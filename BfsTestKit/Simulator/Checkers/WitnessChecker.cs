@@ -76,6 +76,7 @@ internal sealed class WitnessChecker
                 SpaceLimit = next.SpaceLimit,
                 Version = next.Version,
                 ClockNanos = next.ClockNanos,
+                StepBackNanos = next.StepBackNanos,
                 ElapsedNanos = next.ElapsedNanos,
                 IsLargeStep = next.IsLargeStep,
             }, next.Operation, _result);

@@ -5,7 +5,8 @@ namespace BfsSim.Checkers;
 
 /// <summary>An operation as replicas executed it.</summary>
 internal readonly record struct WitnessedOperation(ClientId Client, long TimeNanos, byte[] Operation,
-    long? SpaceLimit = null, int Version = 0, long ClockNanos = 0, long ElapsedNanos = 0, bool IsLargeStep = false);
+    long? SpaceLimit = null, int Version = 0, long ClockNanos = 0, long ElapsedNanos = 0, bool IsLargeStep = false,
+    long StepBackNanos = 0);
 
 /// <summary>
 /// The order in which replicas executed operations, of batches that committed. Agreed time grows with every batch, so
@@ -60,7 +61,8 @@ internal sealed class WitnessedService(IService inner, WitnessLog log, int repli
                 _batch = [];
             }
             _batch.Add(new WitnessedOperation(context.Client, context.TimeNanos, operation.ToArray(),
-                context.SpaceLimit, context.Version, context.ClockNanos, context.ElapsedNanos, context.IsLargeStep));
+                context.SpaceLimit, context.Version, context.ClockNanos, context.ElapsedNanos, context.IsLargeStep,
+                context.StepBackNanos));
         }
         return base.Execute(context, operation, result);
     }

@@ -95,11 +95,13 @@ public sealed class ClockTests : IDisposable
 
     /// <summary>Combined seed 286. Two volumes stand for the lost history and the new one.</summary>
     [Theory]
-    [InlineData(0, 0)]
-    [InlineData(0, 1)]
-    [InlineData(60, 0)]
-    [InlineData(60, 1)]
-    public void A_power_failure_while_the_clock_stands_still_repeats_no_generation(int idleSeconds, int keptFiles)
+    [InlineData(9, 0, 0)]
+    [InlineData(9, 0, 1)]
+    [InlineData(9, 60, 0)]
+    [InlineData(9, 60, 1)]
+    [InlineData(150, 0, 1)]
+    public void A_power_failure_while_the_clock_stands_still_repeats_no_generation(int stepSeconds, int idleSeconds,
+        int keptFiles)
     {
         uint[] History(long stepBackNanos)
         {
@@ -108,20 +110,20 @@ public sealed class ClockTests : IDisposable
             volume.NextTime += idleSeconds * Second;
             for (int i = 0; i < keptFiles; i++)
             {
-                NewGeneration(volume, 9 * Second);
+                NewGeneration(volume, stepSeconds * Second);
             }
             return [.. Enumerable.Range(0, 10).Select(i => NewGeneration(volume, stepBackNanos - (i * 1_000_000)))];
         }
 
-        Assert.Empty(History(8 * Second).Intersect(History(7 * Second)));
+        Assert.Empty(History((stepSeconds - 1) * Second).Intersect(History((stepSeconds - 2) * Second)));
     }
 
     [Fact]
     public void A_primary_that_proposes_back_and_forth_cannot_make_generations_wrap()
     {
-        uint[] given = [.. Enumerable.Range(0, 100).Select(i => NewGeneration(_volume, i % 2 * 20 * Second))];
+        uint[] given = [.. Enumerable.Range(0, 100).Select(i => NewGeneration(_volume, i % 2 * 200 * Second))];
         Assert.Equal(given.Distinct().Order(), given);
-        Assert.InRange((given[^1] - given[0]) * TickNanos, 0, 61 * Second);
+        Assert.InRange((given[^1] - given[0]) * TickNanos, 0, Hour + Second);
     }
 
     [Fact]
