@@ -121,9 +121,10 @@ public sealed class ClockTests : IDisposable
     [Fact]
     public void A_primary_that_proposes_back_and_forth_cannot_make_generations_wrap()
     {
-        uint[] given = [.. Enumerable.Range(0, 100).Select(i => NewGeneration(_volume, i % 2 * 200 * Second))];
-        Assert.Equal(given.Distinct().Order(), given);
-        Assert.InRange((given[^1] - given[0]) * TickNanos, 0, Hour + Second);
+        uint first = NewGeneration(_volume, stepBackNanos: 0);
+        uint[] ahead = [.. Enumerable.Range(0, 100).Select(i => NewGeneration(_volume, i % 2 * 200 * Second) - first)];
+        Assert.Equal(ahead.Distinct().Order(), ahead);
+        Assert.InRange(ahead[^1] * TickNanos, 0, Hour + Second);
     }
 
     [Fact]
