@@ -104,6 +104,19 @@ public sealed class BadInputTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
+    public void A_drive_with_fsname_is_unmounted_although_the_default_cluster_is_damaged()
+    {
+        string drive = Cluster.Start("--size", "64M").Mount("drive", "-o", "fsname=mine");
+        byte[] whole = File.ReadAllBytes(Cluster.Files.ClusterFile);
+        File.WriteAllText(Cluster.Files.ClusterFile, "{");
+        CommandResult unmount = Cluster.Bfs("unmount", drive);
+        File.WriteAllBytes(Cluster.Files.ClusterFile, whole);
+        Assert.Contains("use: bfs unmount --cluster DIR", unmount.Succeeded().Error);
+        Assert.DoesNotContain(drive, File.ReadAllText("/proc/self/mountinfo"));
+    }
+
+    [Fact]
     public void A_drive_in_use_is_not_unmounted_and_its_user_is_named()
     {
         string drive = BorrowDrive();

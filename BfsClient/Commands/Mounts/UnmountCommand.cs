@@ -12,7 +12,6 @@ namespace BfsClient.Commands.Mounts;
 
 internal static class UnmountCommand
 {
-    private const string SourcePrefix = RelayProcess.SourcePrefix;
     private const int PollMillis = 20;
     private const int MaxUsersShown = 10;
 
@@ -62,7 +61,7 @@ internal static class UnmountCommand
             throw new CommandException(entry is null ? $"nothing is mounted on {mountPoint}"
                 : $"{mountPoint} has a file system of type {entry.FileSystemType}, not a BFS drive");
         }
-        cluster ??= ClusterOf(entry);
+        cluster ??= RelayProcess.ClusterPathOf(entry.Source) ?? DefaultClusterIfItServes(mountPoint);
         ClusterDirectory? directory = cluster is null ? null : new ClusterDirectory(cluster);
         ClusterConfig? config = directory is not null && File.Exists(directory.ClusterFile)
             ? ClusterFile.Read(directory.ClusterFile) : null;
@@ -93,19 +92,13 @@ internal static class UnmountCommand
         return 0;
     }
 
-    /// <summary>With the option fsname, the source does not name the cluster.</summary>
-    [SupportedOSPlatform("linux")]
-    private static string? ClusterOf(MountEntry entry)
+    private static string? DefaultClusterIfItServes(string mountPoint)
     {
-        if (entry.Source != SourcePrefix && entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal))
-        {
-            return entry.Source[SourcePrefix.Length..];
-        }
         string usual = HomePath.Expand(ClusterDirectory.DefaultPath);
         try
         {
             IReadOnlyList<RunningRelay> relays = RunningRelay.All(new ClusterDirectory(usual));
-            return relays.Any(relay => relay.MountPoint == entry.MountPoint) ? usual : null;
+            return relays.Any(relay => relay.MountPoint == mountPoint) ? usual : null;
         }
         catch (Exception e) when (e is ClusterFileException or IOException or UnauthorizedAccessException)
         {

@@ -62,10 +62,10 @@ internal static class MountFinder
         string[] mountPoints = [.. drives.Select(drive => drive.MountPoint).Distinct()];
         string mountPoint = Choose(path, mountPoints, given => Resolve(given, mountPoints));
         MountEntry entry = drives.Last(drive => drive.MountPoint == mountPoint);
-        bool isNamed = entry.Source.StartsWith(RelayProcess.SourcePrefix + "/", StringComparison.Ordinal);
-        ClusterDirectory directory = isNamed ? new(entry.Source[RelayProcess.SourcePrefix.Length..]) : cluster;
+        string? named = RelayProcess.ClusterPathOf(entry.Source);
+        ClusterDirectory directory = named is null ? cluster : new(named);
         IReadOnlyList<RunningRelay> relays = RunningRelay.All(directory);
-        string advice = isNamed
+        string advice = named is not null
             ? "if it has died, mount again; if another user mounted the drive, run this as that user or as root"
             : "name the drive's cluster with --cluster";
         // By device, a bind mount is found too. Earlier releases do not record it.

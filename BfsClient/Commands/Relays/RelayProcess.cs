@@ -25,6 +25,10 @@ internal static class RelayProcess
     /// <summary>Most programs are woken and make their next system call within this, on virtual machines too.</summary>
     private const long LingerMicros = 100;
 
+    /// <summary>The cluster directory that a mount's source names; null with the option fsname.</summary>
+    public static string? ClusterPathOf(string source) =>
+        source.StartsWith(SourcePrefix + "/", StringComparison.Ordinal) ? source[SourcePrefix.Length..] : null;
+
     /// <param name="addPlace">See <see cref="MountPlaces.TakeAny"/>.</param>
     /// <param name="mounted">Called when the drive is usable, with the client identifier in use.</param>
     /// <exception cref="CommandException">The drive could not be mounted, or not everything was written at the

@@ -62,8 +62,6 @@ internal sealed record LocalMount(string MountPoint, bool IsAlive)
     }
 
     /// <summary>A mount and a command may name one cluster directory through different symbolic links.</summary>
-    private static string WithoutLinks(string source) =>
-        source.StartsWith(RelayProcess.SourcePrefix + "/", StringComparison.Ordinal)
-        && source != RelayProcess.SourcePrefix + "/"
-            ? RelayProcess.SourcePrefix + MountPoints.Resolve(source[RelayProcess.SourcePrefix.Length..]) : source;
+    private static string WithoutLinks(string source) => RelayProcess.ClusterPathOf(source) is { } path and not "/"
+        ? RelayProcess.SourcePrefix + MountPoints.Resolve(path) : source;
 }
