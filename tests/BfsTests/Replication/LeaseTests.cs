@@ -69,6 +69,27 @@ public sealed class LeaseTests
         Assert.False(cluster.Results[0].LastMayBeKept);
     }
 
+    /// <summary>The others have promised nothing, so they complete a change without telling the client.</summary>
+    [Fact]
+    public void A_result_is_not_cached_on_the_promise_of_one_replica()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(service: _ => new CountingService()).Start();
+        ClientLease lease = cluster.Clients[0].Lease;
+        cluster.Filter = (to, _, m) => to == 1 || !m.Is(MessageTag.Lease);
+        lease.Use(cluster.NowMicros);
+        cluster.Run();
+        long stamp = lease.Stamp;
+        Assert.NotNull(cluster.Invoke(Read(1), readOnly: true));
+        bool isCached = cluster.Results[0].LastMayBeKept;
+
+        // Replica 1 breaks its promise; the others give theirs after the change.
+        cluster.Filter = (to, from, _) => to != AddressOf(0) || from != 1;
+        Assert.NotNull(cluster.Invoke(Change(1), client: 1));
+        cluster.Pass(TermMicros / 2);
+        Assert.True(lease.IsHeld(cluster.NowMicros));
+        Assert.False(isCached && Holds(cluster, 1, stamp), "the cache still has the old value");
+    }
+
     [Fact]
     public void A_change_is_invisible_until_the_clients_that_cached_the_old_value_know_of_it()
     {
