@@ -53,6 +53,21 @@ public sealed class CertificatesRuleTests
         return s;
     }
 
+    /// <summary>Only that batch can have committed, wherever its certificate is in S.</summary>
+    [Theory]
+    [InlineData(0, 1, 2)]
+    [InlineData(1, 2, 0)]
+    [InlineData(2, 0, 1)]
+    public void The_certificate_of_the_highest_view_decides(int first, int second, int third)
+    {
+        var seq = new SeqNum(1);
+        ViewChangeFacts[] s = [.. new[] { first, second, third }.Select((view, i) =>
+            new ViewChangeFacts(new ReplicaId(i), default, [], [new(seq, DigestOf(1, view, 1), new View(view))], []))];
+        Assert.True(Rule.TryChoose(s, seq, (_, _) => true, out Digest chosen));
+        Assert.Equal(DigestOf(1, view: 2, 1), chosen);
+        Assert.False(Rule.Supports(s, seq, DigestOf(1, view: 1, 1)));
+    }
+
     [Fact]
     public void The_rule_for_certificates_matches_the_thesis() =>
         Check.One(Config.QuickThrowOnFailure.WithMaxTest(2_000),

@@ -216,6 +216,43 @@ public sealed class NewViewDecisionTests
         Assert.Equal(9, NewViewDecision.HighestUseful(s, new SeqNum(9), 8).Value);
     }
 
+    /// <summary>Condition A1: the later batch may have committed, as one of the other senders may lie.</summary>
+    [Fact]
+    public void A_batch_is_not_chosen_against_one_that_prepared_in_a_later_view()
+    {
+        ViewChangeFacts earlier = Prepared(D1, view: 0);
+        Assert.True(NewViewDecision.Supports([earlier, earlier, Facts(N - 1, [], [], [])], 1, new SeqNum(N), D1));
+        Assert.False(NewViewDecision.Supports([earlier, earlier, Prepared(D2, view: 1)], 1, new SeqNum(N), D1));
+    }
+
+    /// <summary>Condition A2: a liar claims a later view for a batch that it has made up.</summary>
+    [Fact]
+    public void A_batch_that_only_one_replica_pre_prepared_is_not_chosen()
+    {
+        ViewChangeFacts honest = Prepared(D1, view: 0), liar = Prepared(D2, view: 1);
+        AssertOnlyChoice(D1, [liar, honest, honest, honest], refused: D2);
+    }
+
+    /// <summary>Condition A2: a liar claims a later view for a batch that another has displaced since.</summary>
+    [Fact]
+    public void A_pre_prepare_of_an_earlier_view_does_not_support_a_claim_of_a_later_one()
+    {
+        ViewChangeFacts honest = Facts(N - 1, [], [Entry(D1, view: 1)], [Entry(D1, view: 1), Entry(D2, view: 0)]);
+        AssertOnlyChoice(D1, [Prepared(D2, view: 2), honest, honest, honest], refused: D2);
+    }
+
+    private static ViewChangeEntry Entry(Digest batch, int view) => new(new SeqNum(N), batch, new View(view));
+
+    private static ViewChangeFacts Prepared(Digest batch, int view) =>
+        Facts(N - 1, [], [Entry(batch, view)], [Entry(batch, view)]);
+
+    private static void AssertOnlyChoice(Digest expected, ViewChangeFacts[] s, Digest refused)
+    {
+        Assert.True(NewViewDecision.TryChoose(s, 1, new SeqNum(N), static (_, _) => true, out Digest chosen));
+        Assert.Equal(expected, chosen);
+        Assert.False(NewViewDecision.Supports(s, 1, new SeqNum(N), refused));
+    }
+
     /// <summary>Its sender has discarded what prepared there, so its empty P says nothing.</summary>
     [Fact]
     public void A_message_whose_checkpoint_covers_a_number_does_not_count_for_the_null_batch()

@@ -72,6 +72,39 @@ public sealed class NormalCaseTests
         Assert.All(cluster.Replicas, r => Assert.Equal(1, r.Counters.Dropped(DropReason.NotReadOnly)));
     }
 
+    /// <summary>With f+1 votes, this replica may be the only correct one that can vouch for it (§3.2.3).</summary>
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(2, 4)]
+    public void A_checkpoint_is_stable_only_with_a_quorum_of_votes(int othersHeard, long stable)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 }).Start();
+        cluster.Filter = (to, from, m) => to != 3 || from < othersHeard || !m.Is(MessageTag.Checkpoint);
+        for (int i = 1; i <= 4; i++)
+        {
+            Assert.Equal(i, cluster.Add());
+        }
+        cluster.Pass(100_000);
+        Assert.Equal([4, 4, 4, stable], cluster.Replicas.Select(r => r.StableCheckpoint.Value));
+    }
+
+    /// <summary>Pitfall 13: a single claim may be a lie.</summary>
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(2, 1)]
+    public void A_missed_batch_is_executed_only_if_f_plus_one_others_claim_that_it_committed(int othersHeard,
+        long executed)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        List<byte[]> claims = cluster.Record((to, from, m) => to == 3 && from == 0 && m.Is(MessageTag.Committed),
+            passes: (to, from, m) => to != 3 || (from < othersHeard && m.Tag() is not
+                (MessageTag.Prepare or MessageTag.Commit)));
+        Assert.Equal(1, cluster.Add());
+        cluster.Pass(1_000_000);
+        Assert.NotEmpty(claims);
+        Assert.Equal(executed, cluster.Replicas[3].LastExecuted.Value);
+    }
+
     [Fact]
     public void Checkpoints_become_stable_and_truncate_the_log()
     {

@@ -270,6 +270,46 @@ public sealed class StateTransferTests
         Assert.Equal(cluster.Replicas[1].LastCommitted, cluster.Replicas[Late].LastCommitted);
     }
 
+    /// <summary>Pitfall 30: a single replica may have made up the checkpoint, and a state to match it.</summary>
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(2, 20)]
+    public void A_checkpoint_is_fetched_only_if_f_plus_one_others_announce_it(int othersHeard, long executed)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 }).Start();
+        cluster.Filter = (to, from, _) => to != Late && from != Late;
+        for (int i = 1; i <= 20; i++)
+        {
+            Assert.Equal(i, cluster.Add());
+        }
+        cluster.Filter = (to, from, m) => to != Late || from < othersHeard || !m.Is(MessageTag.Checkpoint);
+        cluster.Pass(3_000_000);
+        Assert.Equal(executed, cluster.Replicas[Late].LastExecuted.Value);
+    }
+
+    /// <summary>Pitfall 27: with its own vote, one liar could make a replica commit a tentative state.</summary>
+    [Theory]
+    [InlineData(1, 3)]
+    [InlineData(2, 4)]
+    public void A_tentative_checkpoint_does_not_count_towards_f_plus_one_announcements(int othersHeard, long committed)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 }).Start();
+        for (int i = 1; i <= 3; i++)
+        {
+            Assert.Equal(i, cluster.Add());
+        }
+        cluster.Filter = (to, from, m) => to != Late || m.Tag() switch
+        {
+            MessageTag.Commit or MessageTag.Committed => false,
+            MessageTag.Checkpoint => from < othersHeard,
+            _ => true,
+        };
+        Assert.Equal(4, cluster.Add());
+        Assert.Equal(4, cluster.Replicas[Late].LastExecuted.Value);
+        cluster.Pass(3_000_000);
+        Assert.Equal(committed, cluster.Replicas[Late].LastCommitted.Value);
+    }
+
     /// <summary>Pitfall 30: f+1 equal values, not f+1 messages.</summary>
     [Fact]
     public void Different_digests_for_one_checkpoint_start_no_transfer()

@@ -142,6 +142,30 @@ public sealed class ViewChangeTests
             p.CheckpointDigest(p.LastCheckpoint)));
     }
 
+    /// <summary>With signatures, because with MACs the new view would keep a batch that f+1 vouch for.</summary>
+    [Fact]
+    public void A_tentative_execution_is_undone_if_the_new_view_has_another_batch_at_its_number()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(
+            c => c with { Mode = ClusterMode.BftPk, KeyRefreshMillis = 0, WatchdogSeconds = 0, WindowSize = 2 })
+            .Start();
+        // #1 prepares at replica 3 alone and #2 everywhere, so a view without replica 3 has the null batch at #1.
+        cluster.Filter = (to, _, m) => !m.Is(MessageTag.Commit) && (to == 3 || !m.Is(MessageTag.Prepare));
+        Assert.Null(cluster.Invoke(Add));
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Commit);
+        Assert.Null(cluster.Invoke(Add, client: 1));
+        Assert.Equal([0, 0, 0, 1], cluster.Replicas.Select(r => r.LastExecuted.Value));
+
+        cluster.Filter = (_, from, _) => from != 3;
+        cluster.Replicas[..3].ForEach(r => r.LeaveView());
+        cluster.Run();
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(2_000_000);
+        Assert.Equal((2, 1), (Value(cluster.Results[0].Completed[1]), Value(cluster.Results[1].Completed[1])));
+        StateCheckingTests.AssertWhole(cluster, 3);
+        Assert.Equal((1, 0), (cluster.Replicas[3].Counters.Rollbacks, cluster.Replicas[3].Counters.StateTransfers));
+    }
+
     /// <summary>
     /// Messages from just before its link failed do not show that the others could change the view with it.
     /// </summary>
