@@ -22,6 +22,70 @@ public sealed class ColdRestartTests
         Assert.True(a.Add() == 2, a.ToString());
     }
 
+    /// <summary>The primary is the first to learn that the quorum is lost, and has forgotten a proposal.</summary>
+    [Fact]
+    public void A_recovering_primary_proposes_nothing_more_in_its_view_after_a_cold_restart()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        Assert.Equal(2, a.Add());
+        a.FailPower(All);
+        List<byte[]> proposals = a.Cluster.Record((_, from, m) => from == 0 && m.Is(MessageTag.PrePrepare),
+            passes: (to, _, m) => to == 0 || !m.Is(MessageTag.ReplyStable));
+        a.Boot(1, 2);
+        a.Restart(0, silently: true, recover: true);
+        long tag = a.Begin('a', client: 1);
+        a.Pass(500_000);
+        Assert.Empty(proposals);
+        Assert.True(a.Replicas[0] is { IsSilent: false, View.Value: 1 }, a.ToString());
+        a.Cluster.Filter = (_, _, _) => true;
+        Assert.Equal(2, a.Await(tag, client: 1));
+    }
+
+    /// <summary>Replicas 1 and 2 vote again, but have committed nothing, and cannot without replica 3.</summary>
+    [Fact]
+    public void A_late_starter_joins_an_unfinished_cold_restart_without_a_grace_period()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.FailPower(All);
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.ViewChange);
+        a.Boot(0, 1, 2);
+        a.Pass(500_000);
+        Assert.All(a.Replicas[..3], r => Assert.False(r.IsSilent));
+        a.Cluster.Ended.Add(0);
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Boot(3);
+        a.Pass(500_000);
+        Assert.False(a.Replicas[3].IsSilent, a.ToString());
+        Assert.Equal(2, a.Add());
+    }
+
+    /// <summary>
+    /// Only the disks of replicas 0 and 1 have reached a checkpoint. The view after the power failure starts from it,
+    /// but a later one that is decided without one of them could start before it.
+    /// </summary>
+    [Fact]
+    public void No_client_gets_a_result_from_a_provisional_checkpoint_until_a_quorum_has_it_stable()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.Cluster.Logs[2..].ForEach(log => log.SyncWanted = _ => { });
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Checkpoint);
+        while (a.Replicas[0].LastCommitted.Value < a.Founding.CheckpointPeriod)
+        {
+            a.Work(1);
+        }
+        long counter = a.CounterAt(0);
+        a.FailPower(All);
+        a.Boot(0, 1, 2);
+        long tag = a.Begin('a');
+        Assert.Null(a.Await(tag, timeoutMicros: 3_000_000));
+        Assert.All([0, 1, 2], i => Assert.Equal(counter + 1, a.CounterAt(i)));
+        a.Cluster.Filter = (_, _, _) => true;
+        Assert.Equal(counter + 1, a.Await(tag));
+    }
+
     [Fact]
     public void Three_replicas_suffice_though_one_of_them_was_silent_before()
     {
@@ -223,18 +287,39 @@ public sealed class ColdRestartTests
         Assert.Equal([new ViewChangeEntry(seq, committed, new View(1))], sets.Prepared);
     }
 
+    /// <summary>The holders of the batch remember the view of the mark, and can back no claim of a later one.</summary>
+    [Fact]
+    public void A_new_view_can_choose_a_batch_that_only_one_durability_mark_binds()
+    {
+        var seq = new SeqNum(1);
+        Digest digest = Digest.Read(Enumerable.Repeat((byte)1, Digest.SizeBytes).ToArray());
+        var batch = new ViewChangeEntry(seq, digest, new View(1)) { IsCommitted = true };
+        ViewChangeFacts[] s = [Holder(0, durableIn: batch.View), Holder(1, null), Holder(2, null)];
+        Assert.True(s[0].TryGetPrepared(seq, out _));
+        Assert.True(NewViewDecision.TryChoose(s, f: 1, seq, (_, _) => true, out Digest chosen));
+        Assert.Equal(digest, chosen);
+
+        ViewChangeFacts Holder(int replica, View? durableIn)
+        {
+            var sets = new ViewChangeSets(f: 1);
+            sets.AddCommittedBeside(batch, durableIn);
+            return new(new ReplicaId(replica), default, [], [.. sets.Prepared], [.. sets.PrePrepared]);
+        }
+    }
+
     [Fact]
     public void Batches_that_a_silent_replica_executed_before_it_knew_its_bound_are_replayed()
     {
-        using var a = new AdministeredCluster(period: 4);
+        using var a = new AdministeredCluster();
         a.FailPower(3);
-        a.Cluster.Filter = (to, _, m) => !(to == 3 && m.Is(MessageTag.ReplyStable));
+        // A query would have the log filled, and a stable checkpoint would then cover the batches.
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.QueryStable);
         a.Boot(3);
         a.Work(2);
-        a.Pass(100_000);
+        a.Pass(500_000);
+        Assert.Equal((2, 0), (a.CounterAt(3), a.Replicas[3].StableCheckpoint.Value));
         a.Cluster.Filter = (_, _, _) => true;
-        a.Work(20);
-        a.Pass(12_000_000);
+        a.Pass(3_000_000);
         Assert.False(a.Replicas[3].IsSilent);
         SeqNum committed = a.Replicas[3].LastCommitted;
         a.Restart(3);

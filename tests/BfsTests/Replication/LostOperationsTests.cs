@@ -25,6 +25,26 @@ public sealed class LostOperationsTests
         Assert.Equal(1, a.Losses[0]);
     }
 
+    /// <summary>The disks have the client's batch, but not the other client's batch before it.</summary>
+    [Fact]
+    public void A_request_that_is_executed_again_with_another_result_is_reported_as_lost()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        long delayed = a.Replicas[0].LastCommitted.Value + 1;
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.PrePrepare) || BitConverter.ToInt64(m, 16) != delayed;
+        long lost = a.Begin('a', client: 1), kept = a.Begin('a');
+        a.Pass(20_000);
+        a.Cluster.Logs[1..].ForEach(log => log.SyncAll());
+        a.Cluster.Filter = (_, _, _) => true;
+        Assert.Equal(2, a.Await(lost, client: 1));
+        Assert.Equal(3, a.Await(kept));
+        a.FailPower(All);
+        a.Boot(All);
+        Assert.Equal(2, a.Read(kind: RequestKind.Durable));
+        Assert.Equal(1, a.Losses[0]);
+    }
+
     [Fact]
     public void A_client_that_lost_nothing_gets_no_report()
     {

@@ -195,6 +195,34 @@ public sealed class VoteLogTests
         Assert.Equal(21, cluster.Replicas[3].LastCommitted.Value);
     }
 
+    /// <summary>Its votes through checkpoint 16 are discarded, and a new one could contradict them.</summary>
+    [Fact]
+    public void A_replica_without_its_state_votes_only_above_the_checkpoint_that_its_log_begins_with()
+    {
+        using InMemoryCluster cluster = NewCluster(period: 8);
+        Invoke(cluster, 16);
+        cluster.Replicas[3].RestartLog();
+        cluster.Restart(3);
+        List<byte[]> votes = cluster.Record((_, from, m) => from == 3 && m.Is(MessageTag.Prepare),
+            passes: (_, _, m) => m.Tag() is not (MessageTag.Checkpoint or MessageTag.Fetch or MessageTag.Committed));
+        cluster.Pass(500_000);
+        Assert.Equal(0, cluster.Replicas[3].LastCommitted.Value);
+
+        // A faulty primary proposes a null batch for a used number, and for the next free one.
+        MessageFormat format = cluster.Config.Format;
+        foreach (long seq in (long[])[16, 17])
+        {
+            byte[] proposal = new byte[PrePrepare.SizeFor(0, format)];
+            PrePrepare.WriteHeader(proposal, format, default, new SeqNum(seq), cluster.Now.WallNanos, default, 0,
+                new ReplicaId(0), 0);
+            cluster.Replicas[0].Keys.Authenticate(proposal.AsSpan(0, PrePrepare.HeaderBytes),
+                proposal.AsSpan(^format.AuthenticatorBytes));
+            cluster.Inject(3, 0, proposal);
+        }
+        cluster.Run();
+        Assert.Equal([17], votes.Select(vote => BitConverter.ToInt64(vote, 16)).Distinct());
+    }
+
     [Fact]
     public void A_saved_image_shortens_the_log()
     {
