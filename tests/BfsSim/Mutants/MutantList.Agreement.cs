@@ -18,8 +18,7 @@ public static partial class MutantList
             Engine("Ordering/CommitRules"), "core.View.IsPrimary || entry.Commits.Has(core.View.Primary, entry.Digest)",
             "core.N > 0")
         {
-            Profile = SimProfiles.RevokerName,
-            Seeds = 3000,
+            Test = "RevocableProposalTests.A_backup_waits_for_the_primarys_commit_of_a_revocable_proposal",
         },
         new("committed-quorum", "a committed certificate has 2f+1 commits (f+1 suffice)", "§2.3.3",
             Engine("Ordering/CommitRules"), "entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum",
@@ -47,9 +46,15 @@ public static partial class MutantList
             "=> votes.Count(seq, own) >= 1") { Stops = true },
         new("stable-weak", "a checkpoint is stable with 2f+1 votes (f+1 suffice)", "§3.2.3",
             Engine("Checkpoints/CheckpointRules"), "=> votes.Count(seq, own) >= core.Quorums.Quorum",
-            "=> votes.Count(seq, own) >= core.Quorums.Weak") { Stops = true, Seeds = 5000 },
+            "=> votes.Count(seq, own) >= core.Quorums.Weak")
+        {
+            Test = "NormalCaseTests.A_checkpoint_is_stable_only_with_a_quorum_of_votes",
+        },
         new("committed-claims", "what committed is believed to f+1 others (to one)", "pitfall 13",
             Engine("Execution/ClaimRules"), "seq, quorums.Weak, out digest)",
-            "seq, Math.Min(1, quorums.Weak), out digest)"),
+            "seq, Math.Min(1, quorums.Weak), out digest)")
+        {
+            Test = "NormalCaseTests.A_missed_batch_is_executed_only_if_f_plus_one_others_claim_that_it_committed",
+        },
     ];
 }

@@ -16,37 +16,42 @@ public static partial class MutantList
         new("retired-request", "a retired key's request is not executed for the successor", "membership.md, Members",
             Engine("StateMachine/StateMachine"), "_version < ProtocolFeatures.Incarnations ||", "true ||")
         {
-            Stops = true,
+            Test = "MemberReplayTests.A_replaced_machine_cannot_use_up_its_successor_s_counters",
         },
         new("member-queued", "a state transfer drops the replicas' queued requests", "membership.md, Members",
             Engine("Checkpoints/StateInstaller"), "pending.Remove(pending.Of(new ReplicaId(i)));", "")
         {
-            Stops = true,
-            Seeds = 5000,
+            Test = "MemberReplayTests.A_request_for_a_change_that_a_fetched_state_contains_ends_no_view",
         },
         new("replica-chain", "a replica that missed replacements follows the signed chain", "membership.md, Members",
             Engine("SystemOperations/MemberConfirmation"),
             "_follower.Hear(answer, seeksSurvivor ? rollCall : null, core.NowMicros)", "[]")
         {
-            Stops = true,
+            Test = "AbsentMemberTests.A_replica_with_a_new_disk_rejoins_after_others_were_replaced",
         },
         new("client-chain", "so does a client", "membership.md, Members", "BfsCore/Client/ClientMembers.cs",
             "_chain.Advance(nowMicros)", "Array.Empty<MemberChange>()")
         {
-            Stops = true,
+            Test = "AbsentMemberTests.A_client_that_was_away_learns_of_the_successors",
         },
         new("change-threshold", "a change needs enough signatures", "membership.md, Who signs",
             "BfsCore/Model/Configuration/Refusal.cs", "change.Signatures.Count >= signers.Needed ? null",
             "change.Signatures.Count > 0 ? null"),
         new("change-retired", "a hand-over retires the founding administrator's key", "membership.md, Who signs",
             "BfsCore/Model/Configuration/Authority.cs",
-            "Administrators = change.Kind == ChangeKind.Administrators ? change.Administrators : Administrators,", ""),
+            "Administrators = change.Kind == ChangeKind.Administrators ? change.Administrators : Administrators,", "")
+        {
+            Test = "AuthorityTests.A_hand_over_retires_the_keys_and_the_basic_encoding",
+        },
         new("invitation-expiry", "an acceptance that is ordered after its expiry does nothing",
             "membership.md, Who signs", Engine("SystemOperations/MemberOperation"),
             "change.IsTooLateAt(timeNanos)", "change.IsTooLateAt(long.MinValue)"),
         new("invitation-once", "an invitation ends when it is used or withdrawn", "membership.md, Who signs",
             "BfsCore/Model/Configuration/Authority.cs",
-            "_ => [.. Invitations.Where(other => other.Principal != change.Principal)", "_ => [.. Invitations"),
+            "_ => [.. Invitations.Where(other => other.Principal != change.Principal)", "_ => [.. Invitations")
+        {
+            Test = "AuthorityTests.An_invitation_ends_with_a_withdrawal_a_successor_or_its_administrators",
+        },
         new("replica-moved", "replicas send to the address that a replica has moved to", "membership.md, Members",
             Engine("Core/Peers"), "network.Move(moved.Id, moved.Host, moved.Port);", "")
         {
@@ -56,32 +61,36 @@ public static partial class MutantList
             "transport.md, Between machines", "BfsCore/Messages/Authentication/ReplicaKeys.cs",
             "serial > _addressSerial[clientIndex]", "false")
         {
-            Stops = true,
-            Seeds = 5000,
+            Test = "ClientAddressTests.A_client_is_reached_where_it_is_whoever_forwards_its_keys",
         },
         new("key-asked", "a forwarded request does not use up its client's KEY-REQUEST",
             "transport.md, Between machines", "BfsCore/Messages/Authentication/ReplicaKeys.cs",
             "|| source != _askedAt[index - config.N]", "")
         {
-            Stops = true,
-            Seeds = 5000,
+            Test = "ClientAddressTests.A_client_is_asked_for_its_key_whoever_forwards_its_requests",
         },
         new("loss-report", "a client is told of operations that a power failure undid",
-            "durability.md, After a power failure", ClientRepliesFile, "OperationsLost?.Invoke();", ""),
+            "durability.md, After a power failure", ClientRepliesFile, "OperationsLost?.Invoke();", "")
+        {
+            Test = "LostOperationsTests.A_durable_request_reports_that_earlier_ones_were_lost",
+        },
         new("loss-result", "also of those that were executed again with another result",
             "durability.md, After a power failure", "BfsCore/Messages/Verifier.cs", "result.Write(digest);",
             "digest.Clear();")
         {
-            Seeds = 5000,
+            Test = "LostOperationsTests.A_request_that_is_executed_again_with_another_result_is_reported_as_lost",
         },
         new("loss-held", "a durable result waits until a loss is ruled out", "durability.md, After a power failure",
             ClientRepliesFile, "slot.Kind == RequestKind.Durable && !_losses.IsSettled", "false")
         {
-            Seeds = 5000,
+            Test = "LostOperationsTests.A_durable_request_waits_for_the_reply_to_one_that_was_executed_before_it",
         },
         new("handle-reuse", "file handles are not reused after a power failure", "durability.md, After a power failure",
             "BfsReplica/Snfsd/Files/InodeFactory.cs", "volume.ChangeSuper().Generations.Next(caller)",
-            "volume.ChangeSuper().NextGeneration++"),
+            "volume.ChangeSuper().NextGeneration++")
+        {
+            Test = "ClockTests.A_power_failure_while_the_clock_stands_still_repeats_no_generation",
+        },
         new("blank-restart", "blank replicas take no part in a cold restart", "durability.md, After a power failure",
             Engine("Restart/LogReplay"), "if (blank || records == 0) { core.Mode.BecomeBlank(); }",
             "core.Mode.ResumeVoting(); core.Mode.StopVoting();"),
@@ -89,7 +98,7 @@ public static partial class MutantList
             "durability.md, After a power failure", Engine("Recovery/Rejoin"), "bool firstStart =",
             "bool firstStart = core.Mode.IsEstimating ||")
         {
-            Stops = true,
+            Test = "ColdRestartTests.A_recovering_primary_proposes_nothing_more_in_its_view_after_a_cold_restart",
         },
         new("silent-restart", "a replica that was silent already joins a cold restart",
             "durability.md, After a power failure", Engine("Recovery/Rejoin"),
@@ -103,7 +112,7 @@ public static partial class MutantList
             "durability.md, After a power failure", Engine("ViewChange/ViewEntry"), "rollback.UndoCommitted(newView);",
             "")
         {
-            Seeds = 5000,
+            Test = "ColdRestartTests.A_replica_that_kept_its_power_undoes_what_the_others_lost",
         },
         new("learned-named", "a VIEW-CHANGE names all executed batches", "durability.md, After a power failure",
             Engine("ViewChange/ViewExit"), "history.AddExecutedBatches();", "")
@@ -120,14 +129,17 @@ public static partial class MutantList
         new("mark-lowered", "a durability mark does not outlive its batches", "durability.md, What is on the disks",
             Engine("Durability/DurabilityMark"), "if (Seq > seq)", "if (Seq.Value < 0)")
         {
-            Seeds = 10_000,
+            Test = "ComponentTests.The_durability_mark_waits_once_for_the_last_disk_and_goes_down_with_its_batches",
         },
         new("image-safe", "a request in an image is not safe by that alone", "durability.md, What is on the disks",
             Engine("StateMachine/StateMachine"), "_inherited = pages.LastCheckpoint", "_inherited = default"),
         new("delayed-safe", "a reply that waited for leases is checked against the disks again",
             "durability.md, What is on the disks", Engine("Durability/DurableReplies"),
             "if (MustWait(place, _answering.GetValueOrDefault(place).Durable)) { SendReady(); } else",
-            "if (!_waiting.ContainsKey(place))"),
+            "if (!_waiting.ContainsKey(place))")
+        {
+            Test = "ColdRestartTests.A_reply_that_waited_for_leases_is_not_safe_by_the_mark_of_an_earlier_view",
+        },
         new("kept-rotated", "kept batches outlive a rotation of the log", "durability.md, What a replica remembers",
             Engine("Restart/WalRotation"), "LogRetained();",
             "LogRetained(); if (core.View.IsActive && core.View.NewViewMessage is not null) { viewEntry.Log(); }")
@@ -136,7 +148,10 @@ public static partial class MutantList
         },
         new("silent-replay", "batches that committed in silence are replayed",
             "durability.md, What a replica remembers",
-            Engine("Recovery/Rejoin"), "VoteRecordKind.NonVotingThrough", "VoteRecordKind.NonVoting"),
+            Engine("Recovery/Rejoin"), "VoteRecordKind.NonVotingThrough", "VoteRecordKind.NonVoting")
+        {
+            Test = "ColdRestartTests.Batches_that_a_silent_replica_executed_before_it_knew_its_bound_are_replayed",
+        },
         new("clock-back", "agreed dates follow clocks that are set back", "agreement.md, Time",
             Engine("StateMachine/BatchTime"),
             "proposed < Clock - (SkewsOfCorrection * (config.MaxClockSkewMillis * 1_000_000L))", "false"),
@@ -146,7 +161,7 @@ public static partial class MutantList
         new("clock-recovery", "recoveries go on after clocks are set back", "agreement.md, Time",
             Engine("SystemOperations/RecoveryOperation"), "is > -IntervalNanos and < IntervalNanos", "< IntervalNanos")
         {
-            Stops = true,
+            Test = "ClockCorrectionTests.A_replica_recovers_again_after_the_clocks_were_set_back",
         },
     ];
 }

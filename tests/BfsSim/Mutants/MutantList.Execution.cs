@@ -16,7 +16,7 @@ public static partial class MutantList
             Engine("Execution/BatchExecutor"),
             "machine.RollBack(machine.LastCheckpointThrough(machine.LastCommitted, core.Marks.Stable));", "")
         {
-            Profile = SimProfiles.UndoneName,
+            Test = "ViewChangeTests.A_tentative_execution_is_undone_if_the_new_view_has_another_batch_at_its_number",
         },
         new("rollback-service", "a rollback tells the service, which drops what it derived from the state",
             "§5.1.2, pitfall 26", Engine("StateMachine/StateMachine"), "pages.RollbackTo(checkpoint); if (IsWhole)",
@@ -30,7 +30,7 @@ public static partial class MutantList
             "(machine.LastExecuted <= newView.Checkpoint || machine.LastExecuted > newView.Checkpoint + "
                 + "newView.BatchCount)")
         {
-            Profile = SimProfiles.UndoneName,
+            Test = "ViewChangeTests.A_tentative_execution_is_undone_if_the_new_view_has_another_batch_at_its_number",
         },
         new("tentative-view", "tentative replies make a certificate only if they are of one view", "§5.1.2",
             "BfsCore/Client/ClientSlot.cs",
@@ -45,7 +45,7 @@ public static partial class MutantList
             "§5.1.2, pitfall 27", Engine("Execution/BatchExecutor"), "checkpoints.Take(entry.Seq);",
             "checkpoints.Take(entry.Seq); checkpoints.Announce(entry.Seq);")
         {
-            Seeds = 3000,
+            Test = "StateTransferTests.A_tentative_checkpoint_does_not_count_towards_f_plus_one_announcements",
         },
         new("read-tentative", "a reply from a state whose last batch has not committed says so", "§5.1.3",
             Engine("Clients/ReadOnlyRequests"), "bool tentative = machine.IsTentative;",

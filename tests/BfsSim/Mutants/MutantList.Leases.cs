@@ -35,7 +35,10 @@ public static partial class MutantList
         new("lease-quorum", "what is kept rests on promises of 2f+1 replicas (one)", "leases.md, Leases",
             ClientLeaseFile,
             "BitOperations.PopCount(promised & gave & Promised) >= _quorum",
-                "BitOperations.PopCount(promised & gave & Promised) >= 1"),
+                "BitOperations.PopCount(promised & gave & Promised) >= 1")
+        {
+            Test = "LeaseTests.A_result_is_not_cached_on_the_promise_of_one_replica",
+        },
         new("lease-term", "a client counts a lease no longer than replicas do", "leases.md, Leases", ClientLeaseFile,
             "Lease.TermMicros * 7 / 8", "Lease.TermMicros * 4"),
         new("lease-waived", "a client caches no part that it has waived", "leases.md, Leases", ClientLeaseFile,

@@ -18,7 +18,10 @@ public static partial class MutantList
             Test = "CertificateTests.A_prepared_certificate_is_not_forged",
         },
         new("latest-certificate", "the certificate of the highest view decides", "§2.3.5",
-            Engine("ViewChange/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)") { Seeds = 3000 },
+            Engine("ViewChange/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)")
+        {
+            Test = "CertificatesRuleTests.The_certificate_of_the_highest_view_decides",
+        },
         new("proof-in-log", "what proves a batch that prepared survives a restart", "pitfall 33",
             Engine("Core/WriteAheadLog"), "entry.Receipts : entry.Certificate);", "entry.Receipts : []);")
         {

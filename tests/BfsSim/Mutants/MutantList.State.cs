@@ -9,12 +9,18 @@ public static partial class MutantList
     [
         new("transfer-quorum", "a checkpoint is fetched when f+1 others name it alike (one)", "§5.3.2, pitfall 30",
             Engine("Checkpoints/CheckpointRules"), "votes.TryFindAhead(above, core.Mode.Believable,",
-            "votes.TryFindAhead(above, 1,"),
+            "votes.TryFindAhead(above, 1,")
+        {
+            Test = "StateTransferTests.A_checkpoint_is_fetched_only_if_f_plus_one_others_announce_it",
+        },
         new("meta-data", "META-DATA is checked against the digest above it", "§5.3.2, pitfall 28", TransferFile,
             "if (PartitionTree.HashChildren(depth, item.Index, children) == item.Digest)",
             "if (depth >= 0 && !children.IsEmpty)") { Stops = true },
         new("data", "pages are checked against their digests", "§5.3.2, pitfall 28", TransferFile,
-            "if (digests[position] != item.PageDigests![child])", "if (digests.IsEmpty)"),
+            "if (digests[position] != item.PageDigests![child])", "if (digests.IsEmpty)")
+        {
+            Test = "StateTransferTests.Forged_DATA_is_refused_and_fetched_elsewhere",
+        },
         new("diverged", "a replica whose state differs from a quorum's fetches it again", "§5.3.3",
             Engine("Checkpoints/CheckpointAgreement"), "machine.MarkDiverged();", "")
         {
@@ -40,7 +46,10 @@ public static partial class MutantList
         new("restart-p-q", "P and Q survive a restart", "pitfall 18", Engine("Restart/VoteReplay"),
             "sets.Replace(ViewChangeFacts.From(own));", ""),
         new("floor", "nothing is voted for up to the last stable checkpoint that the log speaks of", "pitfall 33",
-            Engine("Core/WaterMarks"), "Low => SeqNum.Max(Stable, Floor);", "Low => Stable;"),
+            Engine("Core/WaterMarks"), "Low => SeqNum.Max(Stable, Floor);", "Low => Stable;")
+        {
+            Test = "VoteLogTests.A_replica_without_its_state_votes_only_above_the_checkpoint_that_its_log_begins_with",
+        },
         new("image-needed", "a fetched state is saved before the log begins above it", "pitfalls 33, 35",
             Engine("Checkpoints/StateInstaller"), "sync.NoteFetched(seq);", "_ = sync;")
         {
@@ -59,7 +68,10 @@ public static partial class MutantList
         },
         new("forgotten-together", "who votes again because more than f had forgotten says so to those who start later",
             "pitfall 34", Engine("Recovery/StableQueries"), "core.Mode.MayHaveLostVotes, core.Mode.IsBlank);",
-            "!core.Mode.IsVoting, core.Mode.IsBlank);") { Stops = true },
+            "!core.Mode.IsVoting, core.Mode.IsBlank);")
+        {
+            Test = "ColdRestartTests.A_late_starter_joins_an_unfinished_cold_restart_without_a_grace_period",
+        },
     ];
 
     private static readonly Mutant[] _blackouts =
@@ -68,14 +80,14 @@ public static partial class MutantList
             Engine("Checkpoints/ProvisionalCheckpoint"),
             "mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal", "checkpoint < Seq")
         {
-            Seeds = 4000,
+            Test =
+                "ColdRestartTests.No_client_gets_a_result_from_a_provisional_checkpoint_until_a_quorum_has_it_stable",
         },
         new("assured-since", "what is on enough disks binds a new view since a view that its holders remember",
             "pitfall 34", Engine("Core/ViewChangeSets"), "batch with { View = view }",
             "batch with { View = view.Next }")
         {
-            Seeds = 4000,
-            Stops = true,
+            Test = "ColdRestartTests.A_new_view_can_choose_a_batch_that_only_one_durability_mark_binds",
         },
     ];
 }

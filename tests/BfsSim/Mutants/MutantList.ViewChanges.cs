@@ -8,15 +8,24 @@ public static partial class MutantList
         new("a1", "condition A1: 2f+1 view-changes do not contradict the batch", "§3.2.4, pitfall 16",
             Engine("ViewChange/NewViewDecision"), "other.Digest == p.Digest)) >= Quorum(f)",
             "other.Digest == p.Digest)) >= 0"),
-        new("a1-same-view", "condition A1: nothing else prepared in a later view", "§3.2.4, pitfall 16",
+        new("a1-later-view", "condition A1: nothing else prepared in a later view", "§3.2.4, pitfall 16",
             Engine("ViewChange/NewViewDecision"), "|| other.Rank < p.Rank || other.D",
-            "|| other.Rank != p.Rank || other.D"),
+            "|| other.Rank != p.Rank || other.D")
+        {
+            Test = "NewViewDecisionTests.A_batch_is_not_chosen_against_one_that_prepared_in_a_later_view",
+        },
         new("a2", "condition A2: f+1 replicas pre-prepared the batch", "§3.2.4, pitfall 16",
-            Engine("ViewChange/NewViewDecision"), "m.SaysPrePrepared(p)) >= Weak(f);", "m.SaysPrePrepared(p)) >= 0;"),
+            Engine("ViewChange/NewViewDecision"), "m.SaysPrePrepared(p)) >= Weak(f);", "m.SaysPrePrepared(p)) >= 0;")
+        {
+            Test = "NewViewDecisionTests.A_batch_that_only_one_replica_pre_prepared_is_not_chosen",
+        },
         new("a2-view", "condition A2: they did so in its view or a later one", "§3.2.4, pitfall 16",
             Engine("Core/ViewChangeFacts"),
             "PrePrepared[i].Digest == batch.Digest && PrePrepared[i].Rank >= batch.Rank)",
-            "PrePrepared[i].Digest == batch.Digest)") { Seeds = 3000 },
+            "PrePrepared[i].Digest == batch.Digest)")
+        {
+            Test = "NewViewDecisionTests.A_pre_prepare_of_an_earlier_view_does_not_support_a_claim_of_a_later_one",
+        },
         new("b", "condition B: 2f+1 replicas have nothing prepared where null is chosen (f+1 suffice)", "§3.2.4",
             Engine("ViewChange/NewViewDecision"), "out _)) >= Quorum(f);", "out _)) >= Weak(f);"),
         new("b-water-mark", "condition B: replicas whose h is not below the number do not count", "§3.2.4, pitfall 16",
@@ -26,7 +35,10 @@ public static partial class MutantList
         },
         new("checkpoint-weak", "the checkpoint of a new view is named by f+1 (one suffices)", "§3.2.4",
             Engine("ViewChange/NewViewDecision"), "Vouches(s, f, o, c)) >= Weak(f))",
-            "Vouches(s, f, o, c)) >= 1)") { Stops = true },
+            "Vouches(s, f, o, c)) >= 1)")
+        {
+            Test = "NewViewDecisionTests.The_checkpoint_is_chosen_as_in_the_figure",
+        },
         new("checkpoint-quorum", "2f+1 replicas have an h that is not above the new view's checkpoint",
             "§3.2.4, pitfall 17", Engine("ViewChange/NewViewDecision"), "o.StableCheckpoint <= c.Seq) >= Quorum(f)",
             "o.StableCheckpoint <= c.Seq) >= 0")

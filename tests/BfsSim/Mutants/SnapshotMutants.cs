@@ -13,9 +13,15 @@ internal static class SnapshotMutants
             Snfsd("Snapshots/SnapshotTaker"), "delegation.AwaitHolders(caller);", ""),
         new("snapshot-age", "nobody deletes a snapshot before its minimum age", Source,
             Snfsd("Snapshots/SnapshotDeleter"), "state.Age.Nanos < Catalog[place].ProtectedUntilNanos",
-            "state.Age.Nanos < 0"),
+            "state.Age.Nanos < 0")
+        {
+            Test = "SnapshotScheduleTests.A_snapshot_cannot_be_deleted_before_its_minimum_age",
+        },
         new("snapshot-jump", "a clock that jumps does not age a snapshot", Source, Snfsd("Storage/SnapshotState"),
-            "is > 0 and < MaxStepNanos and var step", "is > 0 and var step"),
+            "is > 0 and < MaxStepNanos and var step", "is > 0 and var step")
+        {
+            Test = "SnapshotScheduleTests.A_clock_that_jumps_expires_no_snapshot_and_does_not_stop_the_schedule",
+        },
         new("size-unreserved", "a size needs the reservations of a quorum", "membership.md, Members",
             "BfsCore/Replication/SystemOperations/MemberOperation.cs",
             "change.Kind == ChangeKind.Size && machine.Replies.Version >= ProtocolFeatures.Reservations;",

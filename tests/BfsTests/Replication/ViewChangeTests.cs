@@ -115,7 +115,7 @@ public sealed class ViewChangeTests
     }
 
     [Fact]
-    public void A_tentative_execution_that_the_new_view_does_not_know_is_undone()
+    public void A_replica_that_executed_tentatively_agrees_with_a_view_that_formed_without_it()
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Assert.Equal(1, cluster.Add());
