@@ -106,6 +106,30 @@ public sealed class KernelPagesTests : IDisposable
         Assert.Equal("BB..AA", _mount.Read(file, _mount.Open(file)));
     }
 
+    /// <summary>The kernel's pages count as the version after both writes, so later opens would keep them.</summary>
+    [Fact]
+    public void An_open_shows_the_writes_of_both_mounts_that_overtook_it()
+    {
+        const ulong unique = 1;
+        _mount.MakeElsewhere(Root, "f");
+        ulong file = _mount.LookUp(Root, "f"), writer = _mount.Open(file, WriteOnly);
+        _mount.WriteElsewhere(file, 0, "......");
+        _mount.Drive.Own.IsCutOff = true;
+        _mount.Kernel.Receive(Message(FuseOpcode.Open, file, unique, Bytes(new FuseOpenIn { Flags = ReadWrite })));
+        _mount.Drive.Own.IsCutOff = false;
+
+        // As a prefetch does. This content is newer than the open, and takes the change time of the local write.
+        Task fetched = _mount.Stack.InodeReader
+            .OpenAsync(new Credentials(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
+        Assert.Equal((true, 1), (fetched.IsCompletedSuccessfully, _mount.Drive.Own.Outstanding));
+        _mount.WriteElsewhere(file, 0, "BB");
+        _mount.Write(file, writer, 4, "AA");
+
+        byte[] reply = _mount.Kernel.Sent.Single(sent => MemoryMarshal.Read<FuseOutHeader>(sent).Unique == unique);
+        ulong reader = MemoryMarshal.Read<FuseOpenOut>(reply.AsSpan(Marshal.SizeOf<FuseOutHeader>())).FileHandle;
+        Assert.Equal("BB..AA", _mount.Read(file, reader));
+    }
+
     [Fact]
     public void A_lock_shows_what_another_mount_wrote_between_two_writes_of_this_one()
     {

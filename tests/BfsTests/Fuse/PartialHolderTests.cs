@@ -41,6 +41,42 @@ public sealed class PartialHolderTests : IDisposable
     }
 
     [Fact]
+    public void A_write_to_a_file_that_is_not_held_is_visible_elsewhere_after_the_close()
+    {
+        Assert.Equal("x", Load(Second, _homes[0], "warm7"));
+        Assert.True(First.Mutator.HasDelegation);
+        Save(First, _homes[0], "warm7", "a");
+        Assert.Equal("a", Load(Second, _homes[0], "warm7"));
+    }
+
+    [Fact]
+    public void Only_one_mount_creates_a_name_in_a_directory_that_is_not_held()
+    {
+        Assert.Equal(Errno.ENOENT, Second.Find("new", _homes[0]).Error);
+        Assert.Equal((Errno.ENOENT, true), (First.Find("new", _homes[0]).Error, First.Mutator.HasDelegation));
+        Assert.Equal((Errno.Ok, Errno.EEXIST), (Make(First), Make(Second)));
+        _drive.Idle(0.3);
+        _holders.AssertNoLoss();
+
+        Errno Make(TimedMount mount) =>
+            _drive.Wait(mount.Files.MkdirAsync(s_root, _homes[0], Bytes("new"), 0x1ed)).Error;
+    }
+
+    [Fact]
+    public void A_new_delegation_does_not_cover_the_files_of_the_last()
+    {
+        // After a pause the holder answers a recall with all that it has.
+        FileHandle former = _homes[0];
+        _drive.Idle(0.6);
+        Assert.Equal(("x", false), (Load(Second, former, "warm6"), First.Mutator.HasDelegation));
+        _homes[0] = First.Mkdir("again");
+        Assert.InRange(Fill(0, "after", 20), 25, 40);
+        Assert.Equal("x", Load(Second, former, "warm7"));
+        Save(First, former, "warm7", "a");
+        Assert.Equal("a", Load(Second, former, "warm7"));
+    }
+
+    [Fact]
     public void A_handle_works_elsewhere_before_the_creation_has_been_sent()
     {
         OpenFile file = First.Create("queued", _homes[0]);
