@@ -372,6 +372,8 @@ internal sealed class Simulation : ISimulation
                 continue;
             }
             ReplicaNode other = known[node.Replica.LastCommitted];
+            SimulationException.Require(node.State.PageCount == other.State.PageCount,
+                $"replicas {other.Address} and {node.Address} have states of different sizes");
             for (long page = 0; page < node.State.PageCount; page++)
             {
                 if (!node.State.Compare(page, 1) || !other.State.Compare(page, 1))
