@@ -41,8 +41,9 @@ internal sealed class PlaintextSearch : IDisposable
     /// <summary>After they have stopped.</summary>
     public void SearchFilesAndTraffic(Replica[] replicas)
     {
+        // tar skips holes: the image of a resized drive has many gigabytes of them.
         Judge("the replicas' files", replicas.Select(replica => Command.Must("bash", "-c",
-            $"find \"$0\" -type f -exec cat {{}} + | {Filter}", replica.Machine.PathOf(replica.Directory))));
+            $"find \"$0\" -type f -exec tar -cPSf - {{}} + | {Filter}", replica.Machine.PathOf(replica.Directory))));
         Dispose();
         _run.Say(string.Join(", ", _captured.Where(line => line.Contains("packets", StringComparison.Ordinal))));
         Judge("the traffic", _captured);
