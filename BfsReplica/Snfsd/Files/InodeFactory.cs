@@ -95,5 +95,5 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
     }
 
     private uint NextGeneration(scoped in Caller caller) => volume.Has(Feature.ClockGenerations)
-        ? volume.ChangeSuper().Generations.Next(caller) : volume.ChangeSuper().NextGeneration++;
+        ? Generations.Next(volume, caller.ClockNanos, caller.StepBackNanos) : volume.ChangeSuper().NextGeneration++;
 }

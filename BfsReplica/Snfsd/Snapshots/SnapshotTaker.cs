@@ -40,7 +40,7 @@ internal sealed class SnapshotTaker(Volume volume, SpaceCheck space, DelegationO
         // Like a generation, it is not repeated after a power failure has undone the snapshot.
         do
         {
-            id = volume.ChangeSuper().Generations.Next(caller);
+            id = Generations.Next(volume, caller.ClockNanos, caller.StepBackNanos);
         }
         while (volume.Catalog.Find(id) >= 0);
         if (!volume.HasSnapshots)

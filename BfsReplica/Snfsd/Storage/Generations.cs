@@ -23,11 +23,11 @@ internal struct Generations
     private long _lastProposedNanos;
 
     /// <returns>Never 0, which is the root's.</returns>
-    public uint Next(scoped in Caller caller) => caller.Volume.Has(Feature.MovingGenerations)
-        ? Next(caller.ClockNanos, caller.ClockNanos - caller.StepBackNanos, MaxLeadNanos)
-        : Next(caller.ClockNanos, caller.ClockNanos, maxLeadNanos: 0);
+    public static uint Next(Volume volume, long clockNanos, long stepBackNanos) => volume.Has(Feature.MovingGenerations)
+        ? volume.ChangeSuper().Generations.Advance(clockNanos, clockNanos - stepBackNanos, MaxLeadNanos)
+        : volume.ChangeSuper().Generations.Advance(clockNanos, clockNanos, maxLeadNanos: 0);
 
-    private uint Next(long clockNanos, long proposedNanos, long maxLeadNanos)
+    private uint Advance(long clockNanos, long proposedNanos, long maxLeadNanos)
     {
         // A counter that stayed hours ahead of a corrected clock would be a mere counter for that long.
         if (clockNanos / NanosPerTick > _lastTick || clockNanos < _lastProposedNanos)

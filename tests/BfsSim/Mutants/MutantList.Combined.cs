@@ -86,7 +86,8 @@ public static partial class MutantList
             Test = "LostOperationsTests.A_durable_request_waits_for_the_reply_to_one_that_was_executed_before_it",
         },
         new("handle-reuse", "file handles are not reused after a power failure", "durability.md, After a power failure",
-            "BfsReplica/Snfsd/Files/InodeFactory.cs", "volume.ChangeSuper().Generations.Next(caller)",
+            "BfsReplica/Snfsd/Files/InodeFactory.cs",
+            "Generations.Next(volume, caller.ClockNanos, caller.StepBackNanos)",
             "volume.ChangeSuper().NextGeneration++")
         {
             Test = "ClockTests.A_power_failure_while_the_clock_stands_still_repeats_no_generation",
