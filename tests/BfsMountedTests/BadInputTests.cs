@@ -220,7 +220,8 @@ public sealed class BadInputTests : ClusterTest
     private static void Refused(string message, CommandResult result)
     {
         Assert.Contains(message, result.Error);
-        Assert.StartsWith("bfs: ", result.Error);
+        // A slow start reports its progress first.
+        Assert.Matches(@"\A(replica \d: still .*\n)*bfs: ", result.Error);
         Assert.DoesNotContain("   at ", result.Error);
         Assert.DoesNotContain("Exception", result.Error);
     }
