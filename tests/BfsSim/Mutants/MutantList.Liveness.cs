@@ -9,11 +9,17 @@ public static partial class MutantList
             Engine("ViewChange/RequestTimer"), "isOverdue = authenticator.IsProven(request);",
             "authenticator.IsProven(request);"),
         new("commit-timer", "a batch in flight must commit in time", "pitfall 13", Engine("ViewChange/ViewTimer"),
-            "inFlight && machine.IsWhole", "inFlight && !machine.IsWhole"),
+            "inFlight && machine.IsWhole", "inFlight && !machine.IsWhole")
+        {
+            Test = "ViewChangeTests.A_view_ends_if_a_tentative_batch_does_not_commit_in_time",
+        },
         new("new-view-timer", "a view change that brings no new view in time is followed by the next", "§2.3.5",
             Engine("ViewChange/NewViews"), "core.Timeouts.ExpectNewView(core.NowMicros);", ""),
         new("join-others", "a replica joins f+1 others that left", "§2.3.5", Engine("ViewChange/ViewChangeStore"),
-            "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N"),
+            "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N")
+        {
+            Test = "ComponentTests.A_replica_joins_the_lowest_view_that_f_plus_one_others_have_left_for",
+        },
         new("timeout-doubles", "the timeout doubles with each view that brought nothing", "§2.3.5",
             Engine("Core/ViewTimeouts"), "_timeoutDoublings = Math.Min(_timeoutDoublings + 1, MaxTimeoutDoublings);",
             "_timeoutDoublings = 0;")

@@ -142,6 +142,17 @@ public sealed class ViewChangeTests
             p.CheckpointDigest(p.LastCheckpoint)));
     }
 
+    /// <summary>The client has its result, so no request waits.</summary>
+    [Fact]
+    public void A_view_ends_if_a_tentative_batch_does_not_commit_in_time()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        cluster.Filter = (_, _, m) => !m.Is(MessageTag.Commit);
+        Assert.Equal(1, cluster.Add());
+        cluster.Pass(10_000_000);
+        Assert.All(cluster.Replicas, r => Assert.NotEqual(0, r.View.Value));
+    }
+
     /// <summary>With signatures, because with MACs the new view would keep a batch that f+1 vouch for.</summary>
     [Fact]
     public void A_tentative_execution_is_undone_if_the_new_view_has_another_batch_at_its_number()
