@@ -52,7 +52,10 @@ public static partial class MutantList
             "if (seq > above && seq.Value < 0 &&"),
         new("resend-committed", "replicas left behind learn what committed", "pitfall 13",
             Engine("Retransmission/ActiveStatusHandler"), "batches.ResendCommitted(status);",
-            "if (core.View.Accepts(status.View)) { batches.ResendCommitted(status); }"),
+            "if (core.View.Accepts(status.View)) { batches.ResendCommitted(status); }")
+        {
+            Test = "ViewChangeTests.A_replica_that_left_alone_learns_what_commits_and_fetches_no_state",
+        },
         new("wanted-batches", "batches that a new view names are fetched by digest", "§3.2.4",
             Engine("Retransmission/PendingStatusHandler"), "SendWantedBatches(status);", ""),
         new("state-transfer", "a replica that fell behind fetches a state", "§5.3.2",
