@@ -54,7 +54,10 @@ internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMa
             _lastProgress = (machine.LastCommitted, clock.Micros);
             return false;
         }
-        bool absent = blank && !rollCall.IsComplete;
-        return clock.Micros - _lastProgress.Micros >= (absent ? QuietWithAbsentMicros : QuietMicros);
+        if (blank && !rollCall.IsComplete)
+        {
+            return clock.Micros - Math.Max(_lastProgress.Micros, rollCall.ChainGrewMicros) >= QuietWithAbsentMicros;
+        }
+        return clock.Micros - _lastProgress.Micros >= QuietMicros;
     }
 }

@@ -48,7 +48,11 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     public IReadOnlyList<MemberChange> Hear(in MemberMessage message, RollCall? rollCall, long nowMicros)
     {
         _announcer.Hear(message);
-        Chain.Hear(message, isAuthentic: keys.VerifyFrom(message.Replica, message.Header, message.Mac), nowMicros);
+        bool isAuthentic = keys.VerifyFrom(message.Replica, message.Header, message.Mac);
+        if (Chain.Hear(message, isAuthentic, nowMicros))
+        {
+            rollCall?.NoteChange(ChangeEncoding.NumberOf(message.Change), nowMicros);
+        }
         if (rollCall?.MayExplainSilence(Chain.Unfollowed(), nowMicros) == true)
         {
             Chain.TrustHead();

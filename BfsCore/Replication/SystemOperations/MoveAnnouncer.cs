@@ -18,6 +18,9 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
     private readonly long?[] _named = new long?[replicas];
     private readonly int[] _roundsBehind = new int[replicas];
 
+    /// <summary>What each replica had named when it was last sent changes; null if it was sent none.</summary>
+    private readonly long?[] _sentAfter = new long?[replicas];
+
     /// <summary>The message need not be authentic: a replica that lacks the move may lack the keys too.</summary>
     public void Hear(in MemberMessage message)
     {
@@ -36,9 +39,11 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
                 continue;
             }
             _roundsBehind[replica] = named < move ? _roundsBehind[replica] + 1 : 0;
-            if (_roundsBehind[replica] == Patience)
+            // A replica keeps only the changes that arrive in order, so a long chain takes many rounds.
+            bool isLearning = named < move && named > _sentAfter[replica];
+            if (_roundsBehind[replica] == Patience || isLearning)
             {
-                _roundsBehind[replica] = 0;
+                (_roundsBehind[replica], _sentAfter[replica]) = (0, named);
                 Send(new ReplicaId(replica), applied.Changes.Where(change => change.Number > named).Take(MaxChanges));
             }
         }

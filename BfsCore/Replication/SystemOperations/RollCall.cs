@@ -10,12 +10,25 @@ internal sealed class RollCall(ReplicaId self, int n)
 
     private ulong _heard = 1UL << self.Value;
     private long? _startMicros;
+    private long _highestChange;
 
     public bool IsComplete => _heard == (1UL << n) - 1;
+
+    /// <summary>When the chain of changes last grew. A later change may still lead to a silent replica.</summary>
+    public long ChainGrewMicros { get; private set; }
 
     public void Start(long nowMicros) => _startMicros = nowMicros;
 
     public void NoteStatus(ReplicaId replica) => _heard |= 1UL << replica.Value;
+
+    /// <summary>An authorized change has arrived. Each number counts once, so a replay delays nothing.</summary>
+    public void NoteChange(long number, long nowMicros)
+    {
+        if (number > _highestChange)
+        {
+            (_highestChange, ChainGrewMicros) = (number, nowMicros);
+        }
+    }
 
     /// <summary>
     /// Whether changes that nobody vouches for may lead to a survivor. Anybody can present signed changes that were

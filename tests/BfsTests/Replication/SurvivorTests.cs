@@ -121,6 +121,50 @@ public sealed class SurvivorTests
         Assert.True(a.Add(timeoutMicros: 90 * Second) == 41, a.ToString());
     }
 
+    /// <summary>As in crash-only seed 535, whose network reorders the changes that the survivor sends.</summary>
+    [Fact]
+    public void Blank_replicas_wait_for_a_moved_survivor_however_long_its_changes_take()
+    {
+        using AdministeredCluster a = WithMovedSurvivor(changes: 12);
+        long start = a.Cluster.NowMicros;
+        a.Cluster.Filter = (_, _, message) => !MemberMessage.TryParse(message, out MemberMessage member)
+            || ChangeEncoding.NumberOf(member.Change) <= (a.Cluster.NowMicros - start) / (8 * Second);
+        a.Pass(110 * Second, stepMicros: Second / 10);
+        Assert.True(a.Add() == 2, a.ToString());
+    }
+
+    [Fact]
+    public void A_moved_survivor_sends_a_long_chain_without_pauses()
+    {
+        using AdministeredCluster a = WithMovedSurvivor(changes: 50);
+        a.Pass(12 * Second, stepMicros: Second / 10);
+        Assert.All(a.MemberFiles, files => Assert.InRange(files.Count, 49, 50));
+    }
+
+    /// <summary>The others have lost their member files too, and all have just been started to vote.</summary>
+    private static AdministeredCluster WithMovedSurvivor(int changes)
+    {
+        var a = new AdministeredCluster(firstVersion: ProtocolVersion.Latest);
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        for (int i = 0; i < changes; i++)
+        {
+            a.Changes.Add(a.SignNext(ChangeOf.Address(new ReplicaId(Survivor), $"host{i}", 1)));
+            a.Send(a.Changes[^1]);
+        }
+        for (int i = 0; i < Survivor; i++)
+        {
+            a.LoseDisk(i);
+            a.MemberFiles[i].Clear();
+            a.Cluster.RequiredHosts[(i, Survivor)] = a.Changes[^1].Host;
+        }
+        a.Boot(0, 1, 2);
+        foreach (int i in (int[])[Survivor, 0, 1, 2])
+        {
+            a.Restart(i, vote: true);
+        }
+        return a;
+    }
+
     /// <summary>The survivor is down, and the others have just been started to vote.</summary>
     private static InMemoryCluster WithSurvivor(int operations, bool leavesView, int views = 0)
     {
