@@ -100,8 +100,7 @@ internal sealed class ReplicaScheduler
                 _parts.NewViews.Advance();
             }
         }
-        while (agenda.HasViewWork || _parts.Executor.TryAdvance() || FollowDisks());
-        _core.Gate.Advance();
+        while (agenda.HasViewWork || _parts.Executor.TryAdvance() || FollowDisks() || _core.Gate.Advance());
     }
 
     /// <summary>Lets what has reached the disks take effect, and syncs what is waited for.</summary>

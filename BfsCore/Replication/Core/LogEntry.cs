@@ -70,6 +70,9 @@ public sealed class LogEntry
     /// <summary>At a backup: when the batch pre-prepared; zero if it has not in this view.</summary>
     internal long PrePreparedMicros { get; private set; }
 
+    /// <summary>The closing of the <see cref="SyncGate"/> that execution waits for; zero for none.</summary>
+    internal long AwaitedClosing { get; set; }
+
     /// <summary>When the batch was last executed here; zero if never.</summary>
     internal long ExecutedMicros { get; private set; }
 
@@ -143,7 +146,7 @@ public sealed class LogEntry
         Commits.Clear();
         Array.Clear(Receipts);
         PrePrepared = Prepared = Committed = false;
-        PrePreparedMicros = ExecutedMicros = 0;
+        PrePreparedMicros = ExecutedMicros = AwaitedClosing = 0;
     }
 
     internal void DropPrePrepare(RequestPool pool)

@@ -23,6 +23,12 @@ internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog 
 
     public bool IsOpen => _opened == _closed;
 
+    /// <summary>Names the latest closing, for <see cref="HasOpened"/>.</summary>
+    public long LastClosing => _closed;
+
+    /// <summary>Whether the log is on disk as far as a closing has asked.</summary>
+    public bool HasOpened(long closing) => closing <= _opened;
+
     /// <summary>Later messages wait for all that is logged until the end of the present input.</summary>
     public void Close()
     {
@@ -82,8 +88,10 @@ internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog 
     }
 
     /// <summary>At the end of each input: requests a sync if one is due, and sends what no longer waits.</summary>
-    public void Advance()
+    /// <returns>Whether a sync has ended.</returns>
+    public bool Advance()
     {
+        long before = _opened;
         if (_requested < _closed)
         {
             _requested = _closed;
@@ -99,6 +107,7 @@ internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog 
             _queuedBytes -= sizeBytes;
             effect();
         }
+        return _opened != before;
     }
 
     // Methods of their own, because a method allocates its closure even on the path that does not use it.

@@ -254,6 +254,26 @@ public sealed class PowerFailureSafetyTests
         Assert.Equal(2, BitConverter.ToInt64(cluster.Results[1].Completed[tag]));
     }
 
+    /// <summary>As in crash-only seeds 492 and 583. The primary and one backup are a quorum.</summary>
+    [Fact]
+    public void A_crash_only_backup_commits_on_its_own_vote_only_when_that_is_synced()
+    {
+        using InMemoryCluster cluster = new(config => config with { Tolerates = FaultModel.Crashes, SyncVotes = true },
+            n: 3, speaks: ProtocolVersion.Latest);
+        cluster.Start();
+        cluster.Ended.Add(2);
+        SeqNum before = cluster.Replicas[1].LastCommitted;
+        var syncs = new Queue<Action>();
+        cluster.Logs[1].SyncWanted = syncs.Enqueue;
+        Assert.Null(cluster.Invoke([(byte)'a', 0, 0]));
+        Assert.Equal(before, cluster.Replicas[1].LastCommitted);
+        cluster.Logs[1].SyncWanted = null;
+        Assert.Single(syncs)();
+        cluster.Run();
+        Assert.Equal(before.Next, cluster.Replicas[1].LastCommitted);
+        Assert.Single(cluster.Results[0].Completed);
+    }
+
     [Theory]
     [InlineData(new[] { 0, 2, 3, 4 }, new[] { 3, 4 })]
     [InlineData(new[] { 0, 1, 2, 3, 4, 5, 6 }, new[] { 2, 3, 4, 5, 6 })]
