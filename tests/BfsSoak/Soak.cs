@@ -18,6 +18,9 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     /// <summary>Faults often keep mounts from holding, and the other rounds need their turns.</summary>
     private const int HolderWaitMillis = 10_000;
 
+    /// <summary>For the present round to end, the refusal of leases to expire, and the next round to begin.</summary>
+    private const int MaxLullSeconds = 240;
+
     /// <summary>The random programs work more slowly than alone, and leave time for the others.</summary>
     private const int RandomPauseMillis = 80;
 
@@ -111,9 +114,28 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         var schedule = new Schedule(run.Options.Seed, faults, cluster.Shape);
         for (double began = run.History.Seconds; !IsEnough(nemesis, run.History.Seconds - began);)
         {
+            AwaitOverdueHolders();
             nemesis.Play(schedule.Next());
         }
         recoveries?.Finish();
+    }
+
+    /// <summary>
+    /// A mount that stalls is refused leases for a minute, so on a slow machine constant faults would leave no partial
+    /// delegation for a fault to hit.
+    /// </summary>
+    private void AwaitOverdueHolders()
+    {
+        if (!run.Holders.AreOverdue)
+        {
+            return;
+        }
+        run.Say("the faults pause until several mounts hold partial delegations");
+        double end = run.History.Seconds + MaxLullSeconds;
+        while (run.Holders.AreOverdue && run.History.Seconds < end)
+        {
+            run.Sleep(ReadIntervalMillis);
+        }
     }
 
     private IEnumerable<string> Figures(Nemesis nemesis, int rounds, Snapshots? snapshots)
@@ -184,9 +206,9 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         {
             if (_clients.Working is [_, ..] mounts)
             {
-                Round next = round % RoundsPerHomes == 0 ? homes.Next() : plan.Next();
-                conductor.Play(next with { PauseMillis = RandomPauseMillis, HolderWaitMillis = HolderWaitMillis },
-                    mounts);
+                Round next = run.Holders.AreOverdue ? homes.Next()
+                    : (round % RoundsPerHomes == 0 ? homes : plan).Next() with { HolderWaitMillis = HolderWaitMillis };
+                conductor.Play(next with { PauseMillis = RandomPauseMillis }, mounts);
             }
         }
     }

@@ -33,6 +33,19 @@ public sealed class HolderCensusTests
     }
 
     [Fact]
+    public void Holders_are_overdue_from_a_row_of_samples_without_them_until_the_next_with_them()
+    {
+        for (int i = 0; i < HolderCensus.Patience; i++)
+        {
+            Assert.False(_census.AreOverdue);
+            _census.Sample(Sessions(Client(1, 9, 0)));
+        }
+        Assert.True(_census.AreOverdue);
+        _census.Sample(Sessions(Client(1, 9, 0), Client(2, 9, 0)));
+        Assert.False(_census.AreOverdue);
+    }
+
+    [Fact]
     public void Replicas_that_do_not_answer_are_no_sample_and_no_reason_to_wait()
     {
         const string Failure = "bfs: no replica answers";

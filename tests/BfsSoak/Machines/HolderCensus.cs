@@ -11,12 +11,19 @@ internal sealed class HolderCensus
     /// <summary>From so many samples on, a run without holders side by side is a failure and not bad luck.</summary>
     public const int EnoughSamples = 32;
 
+    /// <summary>The samples of three rounds.</summary>
+    public const int Patience = 12;
+
     private Holder[] _last = [];
     private int _samples;
     private int _sideBySide;
     private int _changes;
     private int _recalls;
     private int _killed;
+    private volatile int _lackingInARow;
+
+    /// <summary>Whether the last samples have all lacked holders side by side.</summary>
+    public bool AreOverdue => _lackingInARow >= Patience;
 
     /// <summary>Null unless the run should have seen what it has not.</summary>
     public string? Problem => _samples >= EnoughSamples && (_sideBySide == 0 || _recalls == 0)
@@ -32,6 +39,7 @@ internal sealed class HolderCensus
             return;
         }
         _samples++;
+        _lackingInARow = AreSeveral(holders) ? 0 : _lackingInARow + 1;
         if (AreSeveral(holders))
         {
             _sideBySide++;
