@@ -52,6 +52,9 @@ internal sealed class MemberChain(ClusterConfig members)
     public MemberChange? UnconfirmedMove =>
         _tree.Head.Path().LastOrDefault(link => link is { IsFollowed: false, Change.Kind: ChangeKind.Address })?.Change;
 
+    /// <summary>The end of the longest authorized chain without a gap, followed or not.</summary>
+    public long HeadNumber => _tree.Head.Number;
+
     /// <summary>How many changes are held, followed or not.</summary>
     public int KnownCount => _tree.Count;
 

@@ -48,11 +48,8 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     public IReadOnlyList<MemberChange> Hear(in MemberMessage message, RollCall? rollCall, long nowMicros)
     {
         _announcer.Hear(message);
-        bool isAuthentic = keys.VerifyFrom(message.Replica, message.Header, message.Mac);
-        if (Chain.Hear(message, isAuthentic, nowMicros))
-        {
-            rollCall?.NoteChange(ChangeEncoding.NumberOf(message.Change), nowMicros);
-        }
+        Chain.Hear(message, isAuthentic: keys.VerifyFrom(message.Replica, message.Header, message.Mac), nowMicros);
+        rollCall?.NoteChain(Chain.HeadNumber, nowMicros);
         if (rollCall?.MayExplainSilence(Chain.Unfollowed(), nowMicros) == true)
         {
             Chain.TrustHead();

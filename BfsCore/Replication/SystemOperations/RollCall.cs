@@ -21,8 +21,8 @@ internal sealed class RollCall(ReplicaId self, int n)
 
     public void NoteStatus(ReplicaId replica) => _heard |= 1UL << replica.Value;
 
-    /// <summary>An authorized change has arrived. Each number counts once, so a replay delays nothing.</summary>
-    public void NoteChange(long number, long nowMicros)
+    /// <summary>The authorized chain is known through this number. Each number counts only once.</summary>
+    public void NoteChain(long number, long nowMicros)
     {
         if (number > _highestChange)
         {

@@ -133,24 +133,32 @@ public sealed class SurvivorTests
         Assert.True(a.Add() == 2, a.ToString());
     }
 
-    [Fact]
-    public void A_moved_survivor_sends_a_long_chain_without_pauses()
+    /// <param name="areMovable">Then none of the changes confirms another.</param>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_moved_survivor_sends_a_long_chain_without_pauses(bool areMovable)
     {
-        using AdministeredCluster a = WithMovedSurvivor(changes: 50);
-        a.Pass(12 * Second, stepMicros: Second / 10);
-        Assert.All(a.MemberFiles, files => Assert.InRange(files.Count, 49, 50));
+        using AdministeredCluster a = WithMovedSurvivor(changes: 50, areMovable);
+        a.Pass(15 * Second, stepMicros: Second / 10);
+        Assert.All(a.MemberFiles, files => Assert.Equal(a.Changes.Count, files.Count));
+        Assert.True(a.Add() == 2, a.ToString());
     }
 
     /// <summary>The others have lost their member files too, and all have just been started to vote.</summary>
-    private static AdministeredCluster WithMovedSurvivor(int changes)
+    private static AdministeredCluster WithMovedSurvivor(int changes, bool areMovable = false)
     {
         var a = new AdministeredCluster(firstVersion: ProtocolVersion.Latest);
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
-        for (int i = 0; i < changes; i++)
+        long validUntilNanos = areMovable ? a.Cluster.Now.WallNanos + (1000 * 3600 * Second) : 0;
+        for (int i = 1; i <= changes; i++)
         {
-            a.Changes.Add(a.SignNext(ChangeOf.Address(new ReplicaId(Survivor), $"host{i}", 1)));
+            MemberChange draft = i < changes ? ChangeOf.Command(new byte[] { (byte)'r', 0, 0, (byte)i })
+                : ChangeOf.Address(new ReplicaId(Survivor), "elsewhere", 1);
+            a.Changes.Add(a.SignNext(draft with { ValidUntilNanos = validUntilNanos }));
             a.Send(a.Changes[^1]);
         }
+        Assert.Equal(changes, a.MemberFiles[Survivor].Count);
         for (int i = 0; i < Survivor; i++)
         {
             a.LoseDisk(i);
