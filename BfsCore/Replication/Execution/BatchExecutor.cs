@@ -41,7 +41,7 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
             Commit(executed);
             return true;
         }
-        if (core.EntryInView(machine.LastExecuted.Next) is not { } next || !core.Gate.HasOpened(next.AwaitedClosing)
+        if (core.EntryInView(machine.LastExecuted.Next) is not { } next || core.AwaitsOwnVote(next.Seq)
             || !(next.Committed || (next.Prepared && core.Config.TentativeExecution && core.Mode.IsVoting)))
         {
             return false;

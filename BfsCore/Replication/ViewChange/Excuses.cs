@@ -23,8 +23,9 @@ internal sealed class Excuses(ReplicaCore core, StateMachine machine, Proposer p
     /// <summary>No primary can order more until a checkpoint is stable, which waits for disks.</summary>
     public bool IsLogFull => machine.LastCommitted >= core.Marks.High;
 
-    /// <summary>Others have executed more than this replica, perhaps also the requests that wait here.</summary>
-    public bool IsLagging => catchUp.IsBehind || bodies.IsNextOnItsWay;
+    /// <summary>Others may have executed more than this replica, also the requests that wait here.</summary>
+    public bool IsLagging =>
+        catchUp.IsBehind || bodies.IsNextOnItsWay || core.AwaitsOwnVote(machine.LastExecuted.Next);
 
     public Set Find()
     {

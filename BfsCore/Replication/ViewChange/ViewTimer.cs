@@ -39,6 +39,6 @@ internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, RequestT
         SeqNum next = machine.LastCommitted.Next;
         bool inFlight =
             machine.IsTentative || core.EntryInView(next) is { HasPrePrepare: true } || next <= proposer.NullRequired;
-        return inFlight && machine.IsWhole ? next.Value : 0;
+        return inFlight && machine.IsWhole && !core.AwaitsOwnVote(next) ? next.Value : 0;
     }
 }

@@ -275,6 +275,30 @@ public sealed class PowerFailureSafetyTests
     }
 
     [Theory]
+    [InlineData(1)]
+    [InlineData(40)]
+    public void A_crash_only_backup_does_not_blame_the_primary_for_its_own_slow_sync(int operations)
+    {
+        using InMemoryCluster cluster = new(config => config with { Tolerates = FaultModel.Crashes, SyncVotes = true },
+            n: 3, speaks: ProtocolVersion.Latest);
+        cluster.Start();
+        Assert.Equal(1, cluster.Add());
+        View view = cluster.Replicas[0].View;
+        var syncs = new List<Action>();
+        cluster.Logs[1].SyncWanted = syncs.Add;
+        for (int i = 0; i < operations; i++)
+        {
+            cluster.Add();
+            cluster.Pass(4 * Second / operations);
+        }
+        cluster.Logs[1].SyncWanted = null;
+        syncs.ForEach(sync => sync());
+        cluster.Pass(10 * Second);
+        Assert.All(cluster.Replicas, replica => Assert.Equal(view, replica.View));
+        Assert.Equal(cluster.Replicas[0].LastCommitted, cluster.Replicas[1].LastCommitted);
+    }
+
+    [Theory]
     [InlineData(new[] { 0, 2, 3, 4 }, new[] { 3, 4 })]
     [InlineData(new[] { 0, 1, 2, 3, 4, 5, 6 }, new[] { 2, 3, 4, 5, 6 })]
     [InlineData(new[] { 0, 2, 3 }, new[] { 3 })]
