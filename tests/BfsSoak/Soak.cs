@@ -29,6 +29,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
 
     private readonly Clients _clients = new(run, cluster);
     private volatile bool _finishing;
+    private volatile bool _isLull;
 
     /// <returns>The exit code.</returns>
     public static int Execute(SoakOptions options)
@@ -121,8 +122,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     }
 
     /// <summary>
-    /// A mount that stalls is refused leases for a minute, so on a slow machine constant faults would leave no partial
-    /// delegation for a fault to hit.
+    /// A mount that delays others is refused leases for a minute. On a slow machine, the faults and the readers of
+    /// other mounts' files cause that all the time, and would leave no partial delegation for a fault to hit.
     /// </summary>
     private void AwaitOverdueHolders()
     {
@@ -130,12 +131,16 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         {
             return;
         }
-        run.Say("the faults pause until several mounts hold partial delegations");
+        run.Say("only the random programs go on, until several mounts hold partial delegations");
+        _isLull = true;
+        _clients.Tell(Worker.Rest);
         double end = run.History.Seconds + MaxLullSeconds;
         while (run.Holders.AreOverdue && run.History.Seconds < end)
         {
             run.Sleep(ReadIntervalMillis);
         }
+        _clients.Tell(Worker.Work);
+        _isLull = false;
     }
 
     private IEnumerable<string> Figures(Nemesis nemesis, int rounds, Snapshots? snapshots)
@@ -177,7 +182,10 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         var random = new Random(run.Options.Seed);
         for (; !_finishing; run.Sleep(ReadIntervalMillis))
         {
-            _clients.AssignReads(random);
+            if (!_isLull)
+            {
+                _clients.AssignReads(random);
+            }
         }
     }
 
@@ -188,7 +196,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             double began = run.History.Seconds;
             programs.RunRound();
             double next = run.History.Seconds + Math.Clamp(RestFactor * (run.History.Seconds - began), 1, 30);
-            while (run.History.Seconds < next && !_finishing)
+            while ((run.History.Seconds < next || _isLull) && !_finishing)
             {
                 run.Sleep(ReadIntervalMillis);
             }

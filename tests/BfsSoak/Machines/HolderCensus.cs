@@ -11,7 +11,7 @@ internal sealed class HolderCensus
     /// <summary>From so many samples on, a run without holders side by side is a failure and not bad luck.</summary>
     public const int EnoughSamples = 32;
 
-    /// <summary>The samples of three rounds.</summary>
+    /// <summary>The samples of three "homes" rounds.</summary>
     public const int Patience = 12;
 
     private Holder[] _last = [];

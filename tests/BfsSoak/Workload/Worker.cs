@@ -13,12 +13,18 @@ internal sealed class Worker(History history, string name, string mountPoint)
     /// <summary>Commands on standard input. Any other line is a file to read.</summary>
     public const string Start = "start", DeferSyncs = "defer-syncs", ResumeSyncs = "resume-syncs", Finish = "finish";
 
+    /// <summary>Between these two commands, no writer begins another file.</summary>
+    public const string Rest = "rest", Work = "work";
+
     private volatile bool _defersSyncs;
     private volatile bool _finishing;
+    private volatile bool _rests;
 
     public bool DefersSyncs => _defersSyncs && !_finishing;
 
     public bool Finishing => _finishing;
+
+    public bool Rests => _rests;
 
     public static int Run(string[] arguments)
     {
@@ -71,6 +77,9 @@ internal sealed class Worker(History history, string name, string mountPoint)
                     break;
                 case DeferSyncs or ResumeSyncs:
                     _defersSyncs = line == DeferSyncs;
+                    break;
+                case Rest or Work:
+                    _rests = line == Rest;
                     break;
                 case Finish:
                     _finishing = true;

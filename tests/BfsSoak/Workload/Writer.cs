@@ -36,6 +36,11 @@ internal sealed class Writer(Worker worker, History history, string mount, strin
     {
         while (!worker.Finishing)
         {
+            if (worker.Rests)
+            {
+                Thread.Sleep(100);
+                continue;
+            }
             try
             {
                 Posix.EnsureDirectory(_directory);
