@@ -317,6 +317,7 @@ internal static class SimProfiles
         ReadsPerMille = 0,
         LargeValuesPerMille = 0,
         HealMicros = 13_000_000,
+        TicksBeforeInput = true,
         MaxMeanMicros = 2_500,
     };
 

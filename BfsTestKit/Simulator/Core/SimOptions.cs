@@ -151,6 +151,12 @@ internal sealed record SimOptions
     /// </summary>
     public bool IsPrompt { get; init; }
 
+    /// <summary>
+    /// A replica learns the time before it reads messages, as in the real event loop. Otherwise a message has the time
+    /// of the previous wake-up, as after a stall. Safety must hold then too, but a backup cannot time its primary.
+    /// </summary>
+    public bool TicksBeforeInput { get; init; }
+
     /// <summary>The bound on correct clients' mean latency until the network heals; 0: none.</summary>
     public long MaxMeanMicros { get; init; }
 

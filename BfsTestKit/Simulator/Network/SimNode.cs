@@ -4,7 +4,7 @@ using BfsSim.Network;
 namespace BfsSim.Nodes;
 
 /// <summary>
-/// A process with an inbox, its own clock, and an event loop that, like the real one, handles all input and then ticks.
+/// A process with an inbox, its own clock, and an event loop that handles all input and then ticks.
 /// </summary>
 internal abstract class SimNode(int address, EventQueue events, SimRandom random, int clockSkewMillis)
 {
@@ -25,6 +25,9 @@ internal abstract class SimNode(int address, EventQueue events, SimRandom random
 
     /// <summary>The offset of a faulty node's wall clock.</summary>
     public long AheadNanos { get; set; }
+
+    /// <inheritdoc cref="SimOptions.TicksBeforeInput"/>
+    protected bool TicksBeforeInput { get; init; }
 
     protected Instant Now => new(_monotonicStart + events.NowMicros,
         WallStartNanos + _wallSkewNanos + AheadNanos + (events.NowMicros * 1000));
@@ -78,6 +81,10 @@ internal abstract class SimNode(int address, EventQueue events, SimRandom random
         if (Crashed)
         {
             return;
+        }
+        if (TicksBeforeInput && _inbox.Count > 0)
+        {
+            Tick(Now);
         }
         while (_inbox.TryDequeue(out (int From, byte[] Message) next))
         {

@@ -51,6 +51,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     {
         (_config, _events, _random, _options) = (config, events, random.Fork(), options);
         (_network, _newKeys, _service, _observer) = (network, keys, service, observer);
+        TicksBeforeInput = options.TicksBeforeInput;
         _keys = keys();
         _timerMicros = _random.Choose(SecondMicros, SecondMicros / 4, SecondMicros / 10);
         Disk = new ReplicaDisk(config, events, _random.Fork(), options);
