@@ -119,14 +119,14 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
         return isSpaced ? _latestBulkMicros : _latestMicros;
     }
 
-    /// <summary>When the primary could first have proposed the request.</summary>
+    /// <summary>
+    /// When the primary could first have proposed the request: when its own batch was possible, or earlier if another
+    /// batch passed it over. That batch may have been late itself.
+    /// </summary>
     private long ProposableMicros(LogEntry entry, StoredRequest request)
     {
-        if (request.Age.PassedOverMicros is { } passedOver)
-        {
-            return passedOver;
-        }
         long windowOpened = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
-        return Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
+        long possible = Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
+        return Math.Min(possible, request.Age.PassedOverMicros ?? possible);
     }
 }

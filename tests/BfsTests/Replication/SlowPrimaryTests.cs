@@ -147,6 +147,35 @@ public sealed class SlowPrimaryTests
         Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.SlowPrimary);
     }
 
+    /// <summary>
+    /// The primary holds each client's request in a batch of its own, and proposes these together. The first batch then
+    /// passes the other requests over, but only at the end of their wait.
+    /// </summary>
+    [Fact]
+    public void A_primary_that_proposes_in_bursts_is_replaced()
+    {
+        const int BurstClients = 3, FastMicros = 2_000_000;
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with
+        {
+            ViewRotationCheckpoints = 0,
+            SlotsPerClient = 1,
+            WindowSize = 2 * BurstClients,
+        }, clients: BurstClients).Start();
+        var wire = new SlowWire(cluster, 0, (_, _, m) => m.Is(MessageTag.PrePrepare));
+        while (cluster.NowMicros < 20_000_000 && cluster.Replicas[1].View.Value == 0)
+        {
+            long burstMicros = cluster.NowMicros + (cluster.NowMicros < FastMicros ? 4_000 : 100_000);
+            for (int client = 0; client < BurstClients; client++)
+            {
+                wire.Micros = burstMicros - cluster.NowMicros;
+                cluster.Clients[client].TryInvoke(Add, readOnly: false, cluster.Results[client].NextTag++);
+                cluster.Pass(1_000, 1_000);
+            }
+            wire.PassUntil(() => cluster.Clients.All(c => c.FreeSlots > 0));
+        }
+        Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.SlowPrimary);
+    }
+
     private static void FillSlots(InMemoryCluster cluster)
     {
         for (int client = 0; client < cluster.Clients.Count; client++)
