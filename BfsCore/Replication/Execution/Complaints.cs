@@ -70,30 +70,35 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
         }
     }
 
-    /// <summary>
-    /// The primary's part of a wait, up to its proposal of a batch: the votes are the backups' part. Pauses count only
-    /// if they dominate, because the network puts one before each batch.
-    /// </summary>
+    /// <summary>The primary's part of a wait, up to its proposal of a batch: the votes are the backups' part.</summary>
     private long BlamedMicros(LogEntry entry, in RequestAge age)
     {
         long passedOver = entry.PrePreparedMicros - (age.PassedOverMicros ?? entry.PrePreparedMicros);
+        return Math.Max(passedOver, BlamedPauseMicros(age));
+    }
+
+    /// <summary>Pauses count only if they dominate a wait, because the network puts one before each batch.</summary>
+    private long BlamedPauseMicros(in RequestAge age)
+    {
         long busy = core.NowMicros - age.SinceMicros - age.IdleMicros;
-        return age.IdleMicros > 2 * busy ? Math.Max(age.IdleMicros, passedOver) : passedOver;
+        return age.IdleMicros > 2 * busy ? age.IdleMicros : 0;
     }
 
     private bool LackedCredit(StoredRequest request) => PacedTraffic.IsPaced(request) && credits.WasQuorumShort;
 
     /// <summary>
     /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
-    /// the window, the log and the credits allowed.
+    /// the window, the log and the credits allowed: its own, or those of the batches before it.
     /// </summary>
     public void OnRetransmissionExecuted(LogEntry entry, StoredRequest request)
     {
         long proposed = WasWithheld(entry) ? core.NowMicros : entry.PrePreparedMicros;
         long waited = proposed - ProposableMicros(entry, request);
-        if (waited > 2 * (core.NowMicros - proposed) && !LackedCredit(request))
+        bool dominates = waited > 2 * (core.NowMicros - proposed);
+        long blamed = Math.Max(dominates ? waited : 0, BlamedPauseMicros(request.Age));
+        if (blamed > 0 && !LackedCredit(request))
         {
-            core.Timeouts.Watch.Complained(request.ClientIndex, core.NowMicros, waited);
+            core.Timeouts.Watch.Complained(request.ClientIndex, core.NowMicros, blamed);
         }
     }
 
@@ -119,14 +124,14 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
         return isSpaced ? _latestBulkMicros : _latestMicros;
     }
 
-    /// <summary>
-    /// When the primary could first have proposed the request: when its own batch was possible, or earlier if another
-    /// batch passed it over. That batch may have been late itself.
-    /// </summary>
+    /// <summary>When the primary could first have proposed the request.</summary>
     private long ProposableMicros(LogEntry entry, StoredRequest request)
     {
+        if (request.Age.PassedOverMicros is { } passedOver)
+        {
+            return passedOver;
+        }
         long windowOpened = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
-        long possible = Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
-        return Math.Min(possible, request.Age.PassedOverMicros ?? possible);
+        return Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
     }
 }

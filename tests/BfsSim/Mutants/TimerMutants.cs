@@ -49,11 +49,10 @@ internal static class TimerMutants
         },
         new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
             Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
-        new("watch-bursts", "a late batch that passes a request over does not excuse its wait", Pace,
-            Engine("Execution/Complaints"), "Math.Min(possible, request.Age.PassedOverMicros ?? possible)",
-            "request.Age.PassedOverMicros ?? possible")
+        new("watch-late-batch", "a pause before an earlier batch counts for the requests behind it", Pace,
+            Engine("Execution/Complaints"), "waited : 0, BlamedPauseMicros(request.Age))", "waited : 0, 0)")
         {
-            Test = "SlowPrimaryTests.A_primary_that_proposes_in_bursts_is_replaced",
+            Test = "SlowPrimaryTests.A_primary_that_delays_clients_behind_one_late_batch_is_replaced",
         },
         new("complain-more", "a client signs more while the primary favors signed requests", Pace,
             "BfsCore/Client/ComplaintSchedule.cs", "wereFavored ? _perPeriod * 2", "wereFavored ? _perPeriod")

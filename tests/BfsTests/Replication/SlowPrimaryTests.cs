@@ -148,26 +148,33 @@ public sealed class SlowPrimaryTests
     }
 
     /// <summary>
-    /// The primary holds each client's request in a batch of its own, and proposes these together. The first batch then
-    /// passes the other requests over, but only at the end of their wait.
+    /// The primary delays the first batch of each round, so most clients wait for a batch that is not their own. Theirs
+    /// follow it at once, or wait for the window, or are proposed ahead of it.
     /// </summary>
-    [Fact]
-    public void A_primary_that_proposes_in_bursts_is_replaced()
+    [Theory]
+    [InlineData(6, true)]
+    [InlineData(1, false)]
+    [InlineData(6, false)]
+    public void A_primary_that_delays_clients_behind_one_late_batch_is_replaced(int window, bool holdsAll)
     {
-        const int BurstClients = 3, FastMicros = 2_000_000;
         using InMemoryCluster cluster = new InMemoryCluster(c => c with
         {
             ViewRotationCheckpoints = 0,
             SlotsPerClient = 1,
-            WindowSize = 2 * BurstClients,
-        }, clients: BurstClients).Start();
-        var wire = new SlowWire(cluster, 0, (_, _, m) => m.Is(MessageTag.PrePrepare));
+            WindowSize = window,
+            PiggybackCommits = false,
+        }, clients: 3).Start();
+        SeqNum first = default;
+        var wire = new SlowWire(cluster, 0, (_, _, m) =>
+            PrePrepare.TryParse(m, cluster.Config.Format, out PrePrepare proposal)
+            && (holdsAll || proposal.Seq == first));
         while (cluster.NowMicros < 20_000_000 && cluster.Replicas[1].View.Value == 0)
         {
-            long burstMicros = cluster.NowMicros + (cluster.NowMicros < FastMicros ? 4_000 : 100_000);
-            for (int client = 0; client < BurstClients; client++)
+            long releaseMicros = cluster.NowMicros + (cluster.NowMicros < 2_000_000 ? 4_000 : 100_000);
+            first = cluster.Replicas[0].LastExecuted.Next;
+            for (int client = 0; client < cluster.Clients.Count; client++)
             {
-                wire.Micros = burstMicros - cluster.NowMicros;
+                wire.Micros = releaseMicros - cluster.NowMicros;
                 cluster.Clients[client].TryInvoke(Add, readOnly: false, cluster.Results[client].NextTag++);
                 cluster.Pass(1_000, 1_000);
             }
