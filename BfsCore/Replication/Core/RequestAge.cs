@@ -18,6 +18,9 @@ internal struct RequestAge(long sinceMicros)
     /// <summary>When the primary first proposed a batch that had room for the request, and left it out.</summary>
     public long? PassedOverMicros { get; set; }
 
-    /// <summary>The part of the wait in which the log had room, and no batch was in flight.</summary>
+    /// <summary>The part of the wait in which the log had room, but no next batch was ready for a vote.</summary>
     public long IdleMicros { get; set; }
+
+    /// <summary>The part of that in which the next batch was proposed, but one of its requests was missing.</summary>
+    public long IncompleteMicros { get; set; }
 }

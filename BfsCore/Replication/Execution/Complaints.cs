@@ -21,7 +21,7 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     /// <summary>Before this number a correct primary may have no room for another bulk request.</summary>
     private SeqNum _bulkFrom;
 
-    /// <summary>When the previous batch executed. From then until the next proposal, no batch was in flight.</summary>
+    /// <summary>When the previous batch executed. A pause lasts from then until the next is ready for a vote.</summary>
     private long _executedMicros;
 
     public void OnRequestExecuted(LogEntry entry, int requester, in Request request)
@@ -51,6 +51,7 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     {
         bool hasRoom = !proposer.IsFull(entry);
         long idleFrom = Math.Max(_executedMicros, core.Timeouts.LogOpenedMicros);
+        long incomplete = entry.MissingSinceMicros == 0 ? 0 : entry.PrePreparedMicros - entry.MissingSinceMicros;
         for (StoredRequest? request = pending.FirstSigned; request is not null; request = pending.NextSigned(request))
         {
             if (request.IsFromSuspect)
@@ -62,7 +63,9 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
             {
                 request.Age.PassedOverMicros ??= entry.PrePreparedMicros;
             }
-            request.Age.IdleMicros += Math.Max(0, entry.PrePreparedMicros - Math.Max(idleFrom, since));
+            long pause = Math.Max(0, entry.PrePreparedMicros - Math.Max(idleFrom, since));
+            request.Age.IdleMicros += pause;
+            request.Age.IncompleteMicros += Math.Min(pause, incomplete);
             if (!LackedCredit(request))
             {
                 core.Timeouts.Watch.StillWaits(request.ClientIndex, core.NowMicros, BlamedMicros(entry, request.Age));
@@ -74,14 +77,14 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     private long BlamedMicros(LogEntry entry, in RequestAge age)
     {
         long passedOver = entry.PrePreparedMicros - (age.PassedOverMicros ?? entry.PrePreparedMicros);
-        return Math.Max(passedOver, BlamedPauseMicros(age));
+        return Math.Max(passedOver, IfDominant(age.IdleMicros, age));
     }
 
     /// <summary>Pauses count only if they dominate a wait, because the network puts one before each batch.</summary>
-    private long BlamedPauseMicros(in RequestAge age)
+    private long IfDominant(long pauseMicros, in RequestAge age)
     {
-        long busy = core.NowMicros - age.SinceMicros - age.IdleMicros;
-        return age.IdleMicros > 2 * busy ? age.IdleMicros : 0;
+        long busy = core.NowMicros - age.SinceMicros - pauseMicros;
+        return pauseMicros > 2 * busy ? pauseMicros : 0;
     }
 
     private bool LackedCredit(StoredRequest request) => PacedTraffic.IsPaced(request) && credits.WasQuorumShort;
@@ -95,7 +98,9 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
         long proposed = WasWithheld(entry) ? core.NowMicros : entry.PrePreparedMicros;
         long waited = proposed - ProposableMicros(entry, request);
         bool dominates = waited > 2 * (core.NowMicros - proposed);
-        long blamed = Math.Max(dominates ? waited : 0, BlamedPauseMicros(request.Age));
+        // Any client can keep a batch incomplete for a short time, by sending its request late to the backups.
+        long paused = IfDominant(request.Age.IdleMicros - request.Age.IncompleteMicros, request.Age);
+        long blamed = Math.Max(dominates ? waited : 0, paused);
         if (blamed > 0 && !LackedCredit(request))
         {
             core.Timeouts.Watch.Complained(request.ClientIndex, core.NowMicros, blamed);

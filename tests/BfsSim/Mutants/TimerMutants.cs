@@ -43,16 +43,21 @@ internal static class TimerMutants
             Test = "SlowPrimaryTests.A_primary_that_serves_an_accomplice_and_the_others_seldom_is_replaced",
         },
         new("watch-pauses", "full batches do not explain the pauses between them", Pace, Engine("Execution/Complaints"),
-            "age.IdleMicros > 2 * busy", "busy < 0")
+            "pauseMicros > 2 * busy", "busy < 0")
         {
             Test = "SlowPrimaryTests.A_primary_that_pauses_between_full_batches_is_replaced",
         },
         new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
             Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
         new("watch-late-batch", "a pause before an earlier batch counts for the requests behind it", Pace,
-            Engine("Execution/Complaints"), "waited : 0, BlamedPauseMicros(request.Age))", "waited : 0, 0)")
+            Engine("Execution/Complaints"), "waited : 0, paused)", "waited : 0, 0)")
         {
             Test = "SlowPrimaryTests.A_primary_that_delays_clients_behind_one_late_batch_is_replaced",
+        },
+        new("watch-late-body", "a request that reaches the backups late is no pause of the primary", Pace,
+            Engine("Execution/Complaints"), "request.Age.IncompleteMicros += Math.Min(pause, incomplete);", "")
+        {
+            Test = "SlowPrimaryTests.A_client_s_late_large_requests_are_not_blamed_on_the_primary",
         },
         new("complain-more", "a client signs more while the primary favors signed requests", Pace,
             "BfsCore/Client/ComplaintSchedule.cs", "wereFavored ? _perPeriod * 2", "wereFavored ? _perPeriod")

@@ -183,6 +183,36 @@ public sealed class SlowPrimaryTests
         Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.SlowPrimary);
     }
 
+    /// <summary>
+    /// The first client's request reaches the primary at once and the backups late, and two others wait behind its
+    /// batch. The links are congested, so the backups do not ask for it, and the client earns no penalty.
+    /// </summary>
+    [Fact]
+    public void A_client_s_late_large_requests_are_not_blamed_on_the_primary()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with
+        {
+            ViewRotationCheckpoints = 0,
+            SlotsPerClient = 1,
+            WindowSize = 6,
+            PiggybackCommits = false,
+        }, clients: 3, links: default(LinkState) with { IsQueueing = true }).Start();
+        byte[] large = [.. Add, .. new byte[2_000]];
+        var wire = new SlowWire(cluster, 0, (to, _, m) => to != 0 && m.Length > large.Length);
+        while (cluster.NowMicros < 20_000_000 && cluster.Replicas[1].View.Value == 0)
+        {
+            wire.Micros = cluster.NowMicros < 2_000_000 ? 0 : 100_000;
+            for (int client = 0; client < cluster.Clients.Count; client++)
+            {
+                cluster.Clients[client].TryInvoke(client == 0 ? large : Add, readOnly: false,
+                    cluster.Results[client].NextTag++);
+                cluster.Pass(1_000, 1_000);
+            }
+            wire.PassUntil(() => cluster.Clients.All(c => c.FreeSlots > 0));
+        }
+        Assert.All(cluster.Replicas, r => Assert.Equal((0, true), (r.View.Value, r.ViewActive)));
+    }
+
     private static void FillSlots(InMemoryCluster cluster)
     {
         for (int client = 0; client < cluster.Clients.Count; client++)
