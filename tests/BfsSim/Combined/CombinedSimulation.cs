@@ -315,6 +315,7 @@ internal sealed class CombinedSimulation : ISimulation
             }
             first ??= machine;
             if (!machine.IsUp || machine.RecoveryPending || machine.Replica.IsSilent || !machine.Replica.StateIsWhole
+                || machine.Replica.IsProvisional
                 || machine.Replica.LastExecuted != first.Replica.LastCommitted
                 || machine.Replica.LastCommitted != first.Replica.LastCommitted
                 || machine.Replica.StableCheckpoint != first.Replica.StableCheckpoint
