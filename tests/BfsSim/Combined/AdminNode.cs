@@ -104,10 +104,11 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         $"{machine} has executed a change that was not authorized");
 
     /// <summary>At the end, each confirmed registration is in the state, and each replica uses its key.</summary>
-    public void CheckRegistry(Machine machine) => SimulationException.Require(
-        new[] { machine.Replica.MembersInForce, machine.Replica.Applied }.All(members => members.Registry.Records
-            .Select(record => record with { Seconds = 0, HasLapsed = false }).SequenceEqual(Members.Registry.Records)),
-        $"{machine} has other registrations than those that were confirmed");
+    public void CheckRegistry(Machine machine, ClusterConfig members) => SimulationException.Require(
+        AreConfirmed(members.Registry), $"{machine} has other registrations than those that were confirmed");
+
+    public bool AreConfirmed(ClientRegistry registry) => registry.Records
+        .Select(record => record with { Seconds = 0, HasLapsed = false }).SequenceEqual(Members.Registry.Records);
 
     public void CheckFollowed(ClientId client, MemberChange change) => SimulationException.Require(
         _authorized.Contains(change.Digest) && (Members.FindChange(change.Number) ?? change).Digest == change.Digest,

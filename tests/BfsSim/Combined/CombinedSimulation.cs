@@ -17,6 +17,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <summary>How long blank replicas get to serve an empty state, before the operator acts.</summary>
     private const long OperatorMicros = 1_500_000;
     private const long PollMicros = 50_000;
+    private const long DiskReportMicros = 1_000_000;
     private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3, BulkStream = 4, TransferStream = 5;
     private const long ChunkStream = 6, PlaceStream = 7;
 
@@ -333,10 +334,13 @@ internal sealed class CombinedSimulation : ISimulation
         Machine first = Present.First();
         _world.Promises.CheckEnd(_world.HeadOf(first));
         Present.ToList().ForEach(_world.VerifySnapshots);
-        Present.ToList().ForEach(_world.Admin.CheckRegistry);
+        Present.ToList().ForEach(m => _world.Admin.CheckRegistry(m, m.Replica.MembersInForce));
         SimulationException.Require(first.Replica.MembersInForce.Changes.Select(c => c.Digest)
             .SequenceEqual(_world.Admin.Confirmed.Select(c => c.Digest)),
             $"{_world.Admin.Confirmed.Count} member changes were confirmed, and others are in force: {Standing()}");
+        // f+1 replicas confirm a registration. The others use its key when they hear that it is durable.
+        _world.Run(DiskReportMicros, () => Present.All(m => _world.Admin.AreConfirmed(m.Replica.Applied.Registry)));
+        Present.ToList().ForEach(m => _world.Admin.CheckRegistry(m, m.Replica.Applied));
     }
 
     /// <summary>After the clocks were set, agreed dates follow them again, and timeouts run.</summary>
