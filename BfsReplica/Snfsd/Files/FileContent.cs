@@ -215,7 +215,8 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         // A window spans at most two paths, so the search stops only beyond it.
         int budget = 2 * BlockMap.MaxIndirect;
         long index = MapOf(inode).Seek(inode, (long)(offset / Volume.BlockBytes), SeekTarget.Data, ref budget);
-        return Math.Min((ulong)index * Volume.BlockBytes, end);
+        // The last window reaches beyond the largest file, where the search ends.
+        return index < BlockMap.MaxBlocks ? Math.Min((ulong)index * Volume.BlockBytes, end) : end;
     }
 
     /// <summary>Takes a window's chunk away, and makes its first bytes a hole within the file.</summary>

@@ -72,6 +72,23 @@ public sealed class ChunkSpaceTests : IDisposable
         Assert.Equal(20 * WindowBlocks, ChunkBlocks);
     }
 
+    /// <summary>The window reaches beyond the largest file. Counting its pages once stopped all replicas.</summary>
+    [Fact]
+    public void A_chunk_in_the_last_window_of_the_largest_file_is_restored()
+    {
+        long last = ChunkWindows.WindowOf(FileContent.MaxFileBytes);
+        (ulong start, ulong end) = (ChunkWindows.StartOf(last), ChunkWindows.StartOf(last + 1));
+        Files.AddChunks(_file, windows: 1, bytes: (int)(FileContent.MaxFileBytes - start), first: last);
+        ChunkWindow before = Files.WindowAt(_file, start);
+        var content = new FileContent(Volume, new BlockReclaimer(Volume));
+        Assert.Equal(end, content.NextPage(Volume.GetInode(_file.Inode), start, end));
+        FileHandle snapshot = _drive.Take("s");
+        Assert.Equal(Errno.Ok, Files.Write(_file, FileContent.MaxFileBytes - 1, [1]).Status);
+        Assert.NotEqual(before, Files.WindowAt(_file, start));
+        Assert.Equal(Errno.Ok, _drive.Restore(snapshot).Error);
+        Assert.Equal(before, Files.WindowAt(_file, start));
+    }
+
     [Fact]
     public void A_large_file_gives_its_chunks_back_in_the_background_even_on_a_full_drive()
     {
