@@ -106,6 +106,10 @@ internal sealed class LedgerClient : SimNode, IClientHandler
     public void PassTo(ClusterConfig members)
     {
         _keys.Replace(Id.Value, PublicKey = members.FindClient(Id)!.PublicKey.ToArray());
+        foreach (ReplicaInfo successor in MemberChain.Replaced(_world.Config.After(_members), members))
+        {
+            _keys.Replace(successor.Id.Value, successor.PublicKey);
+        }
         _registry = members.Registry;
         _members.Clear();
         _members.AddRange(members.Changes);
