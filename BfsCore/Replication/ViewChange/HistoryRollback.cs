@@ -39,7 +39,7 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
             {
                 continue;
             }
-            if (seq <= last || sets.Names(seq, own))
+            if (seq <= last || sets.Names(seq, own) || HasCommittedInEarlierView(seq, own))
             {
                 UndoAbove(agreed);
                 return;
@@ -70,6 +70,10 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
         }
         provisional.DiscardAbove(hasStart ? start : stable);
     }
+
+    /// <summary>A VIEW-CHANGE names nothing below its stable checkpoint, but the log still has the votes.</summary>
+    private bool HasCommittedInEarlierView(SeqNum seq, in Digest digest) =>
+        core.Log.Find(seq) is { Committed: true } entry && entry.View < core.View.Current && entry.Digest == digest;
 
     /// <summary>The last number through which a new view has this replica's own batches.</summary>
     private SeqNum AgreedThrough(in NewView newView)

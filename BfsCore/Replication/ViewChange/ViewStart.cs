@@ -28,7 +28,7 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
         SeqNum start = newView.Checkpoint;
         if (core.Mode.MayHaveLostVotes)
         {
-            DistrustLaterCheckpoints(start);
+            DistrustLaterCheckpoints(start, start + newView.BatchCount);
         }
         rollback.UndoTentative(newView);
         if (machine.IsWhole && !machine.IsTentative && retained.LeadsTo(start, newView.CheckpointDigest))
@@ -72,12 +72,14 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
     }
 
     /// <summary>What replicas announced before they lost votes may never come again.</summary>
-    private void DistrustLaterCheckpoints(SeqNum start)
+    private void DistrustLaterCheckpoints(SeqNum start, SeqNum last)
     {
         checkpointVotes.KeepOnly(core.Id);
         SeqNum reported = store.Own is { Facts: { } facts } own && own.View == core.View.Current
             ? facts.StableCheckpoint : core.Marks.Low;
-        if (core.Mode.IsAfterColdRestart && start < reported && !core.Format.Signed)
+        // Before version 9 no mark binds a stable checkpoint, so a quorum with a liar can leave it out.
+        bool isLeftOut = !core.ReceiptEra.HasBegun && last < reported;
+        if ((isLeftOut || (core.Mode.IsAfterColdRestart && start < reported)) && !core.Format.Signed)
         {
             // A quorum has lost what was saved here, and may put something else in its place.
             machine.MarkDiverged();

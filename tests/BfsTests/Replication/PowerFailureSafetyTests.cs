@@ -12,6 +12,49 @@ public sealed class PowerFailureSafetyTests
 
     private static readonly int[] All = [0, 1, 2, 3];
 
+    /// <summary>
+    /// Before version 9, replica 3 alone has a checkpoint stable. Replica 0 denies it and replica 2 has lost it, so the
+    /// view ends before it. Replica 3 enters that view late, as in combined seed 3942.
+    /// </summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out(bool losesPower)
+    {
+        using var a = new AdministeredCluster(period: 4, speaks: 8);
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.Pass(600_000);
+        MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
+        a.Cluster.Logs[2].SyncWanted = _ => { };
+        a.Cluster.Filter = (to, _, m) => m.Tag() != MessageTag.Checkpoint || to == 3;
+        a.Work(4);
+        a.Pass(Second);
+        Assert.True(a.Replicas[3].StableCheckpoint > a.Replicas[1].StableCheckpoint, a.ToString());
+        if (losesPower)
+        {
+            a.SaveImage(3);
+            a.Cluster.Logs[3].SyncAll();
+        }
+        a.FailPower(losesPower ? All : [0, 1, 2]);
+        a.Cluster.Logs[0] = earlier;
+        a.Cluster.Filter = (to, from, _) => to != 3 && from != 3;
+        a.Boot(0, 1, 2);
+        Assert.Equal(2, a.Add(client: 1, RequestKind.Durable));
+
+        a.Cluster.Filter = (_, _, _) => true;
+        if (losesPower)
+        {
+            a.Boot(3);
+        }
+        a.Pass(2 * Second);
+        Assert.Equal((a.Replicas[1].View, true), (a.Replicas[3].View, a.Replicas[3].ViewActive));
+        Assert.True(a.Replicas[3].Diverged || a.CounterAt(3) <= 2, a.ToString());
+
+        a.Work(24, client: 1);
+        a.Pass(2 * Second);
+        Assert.Equal((26, false), (a.CounterAt(3), a.Replicas[3].IsSilent));
+    }
+
     [Fact]
     public void A_mark_raises_the_rank_of_a_batch_that_prepared_in_the_same_view()
     {
