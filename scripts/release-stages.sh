@@ -94,11 +94,15 @@ stage_models() {
 }
 
 stage_fuzzers() {
-  local name
+  local name first
   step messages sim fuzz
   step ChunkFuzzTests ./test.sh --long --filter ChunkFuzzTests
-  for name in ConfinementFuzzTests FileServiceFuzzTests TreeModelTests; do
-    step $name env BFS_FUZZ_SEEDS=1-2000 ./test.sh --long --filter $name
+  step ConfinementFuzzTests env BFS_FUZZ_SEEDS=1-2000 ./test.sh --long --filter ConfinementFuzzTests
+  # These take hours, so they have several steps.
+  for name in FileServiceFuzzTests TreeModelTests; do
+    for first in $(seq 1 200 2000); do
+      step $name-$first env BFS_FUZZ_SEEDS=$first-$((first + 199)) ./test.sh --long --filter $name
+    done
   done
 }
 
