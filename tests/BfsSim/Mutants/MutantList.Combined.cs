@@ -121,6 +121,18 @@ public static partial class MutantList
             Stops = true,
             Seeds = 5000,
         },
+        new("left-out-votes", "a voting replica gives up a stable checkpoint that a view leaves out",
+            "durability.md, After a power failure", Engine("ViewChange/HistoryRollback"),
+            "entry.View < core.View.Current &&", "entry.View > core.View.Current &&")
+        {
+            Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
+        },
+        new("left-out-silent", "a non-voting replica gives up a stable checkpoint that a view leaves out",
+            "durability.md, After a power failure", Engine("ViewChange/ViewStart"),
+            "&& last < reported;", "&& last < start;")
+        {
+            Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
+        },
         new("mark-view", "a durability mark makes batches safe in its own view only",
             "durability.md, What is on the disks", Engine("Durability/DurabilityMark"),
             "views.Accepts(View) ? Seq : default", "Seq")

@@ -21,15 +21,17 @@ public sealed class PowerFailureSafetyTests
     [InlineData(true)]
     public void A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out(bool losesPower)
     {
-        using var a = new AdministeredCluster(period: 4, speaks: 8);
+        using var a = new AdministeredCluster(period: 16, speaks: 8);
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.Pass(600_000);
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
         a.Cluster.Logs[2].SyncWanted = _ => { };
         a.Cluster.Filter = (to, _, m) => m.Tag() != MessageTag.Checkpoint || to == 3;
-        a.Work(4);
+        a.Work(16 - (int)a.Replicas[3].LastCommitted.Value);
         a.Pass(Second);
         Assert.True(a.Replicas[3].StableCheckpoint > a.Replicas[1].StableCheckpoint, a.ToString());
+        // A later batch would be in its VIEW-CHANGE, and show the loss by itself.
+        Assert.Equal(a.Replicas[3].StableCheckpoint, a.Replicas[3].LastCommitted);
         if (losesPower)
         {
             a.SaveImage(3);
@@ -41,18 +43,20 @@ public sealed class PowerFailureSafetyTests
         a.Boot(0, 1, 2);
         Assert.Equal(2, a.Add(client: 1, RequestKind.Durable));
 
-        a.Cluster.Filter = (_, _, _) => true;
+        // Only the view tells replica 3 of the other history.
+        a.Cluster.Filter = (to, _, m) => to != 3 || m.Tag() is not (MessageTag.Committed or MessageTag.Checkpoint);
         if (losesPower)
         {
             a.Boot(3);
         }
         a.Pass(2 * Second);
         Assert.Equal((a.Replicas[1].View, true), (a.Replicas[3].View, a.Replicas[3].ViewActive));
-        Assert.True(a.Replicas[3].Diverged || a.CounterAt(3) <= 2, a.ToString());
+        Assert.True(a.Replicas[3].Diverged, a.ToString());
 
-        a.Work(24, client: 1);
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Work(80, client: 1);
         a.Pass(2 * Second);
-        Assert.Equal((26, false), (a.CounterAt(3), a.Replicas[3].IsSilent));
+        Assert.Equal((82, false), (a.CounterAt(3), a.Replicas[3].IsSilent));
     }
 
     [Fact]
