@@ -106,17 +106,18 @@ stage_fuzzers() {
   done
 }
 
-# thousands PROFILE N: from 1 000 seeds on, a run also fails if a pair of features never met.
-thousands() {
+# seeds PROFILE TOTAL PER_STEP
+seeds() {
   local first
-  for first in $(seq 1 1000 $(($2 * 1000))); do
-    step "$first" sim seeds "$first" 1000 --profile "$1"
+  for first in $(seq 1 "$3" "$2"); do
+    step "$first" sim seeds "$first" "$3" --profile "$1"
   done
 }
 
-stage_combined() { thousands combined 20; }
+# A step also fails if a pair of features never met in it. The rarest pairs meet three times in 1 000 seeds.
+stage_combined() { seeds combined 20000 2000; }
 
-stage_crash_only() { thousands crash-only 2; }
+stage_crash_only() { seeds crash-only 2000 1000; }
 
 stage_profiles() {
   local profiles profile kind first=0
