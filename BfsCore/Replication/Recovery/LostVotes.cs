@@ -65,16 +65,17 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
 
     /// <summary>
     /// The vote was inside the water marks, so the log has lost a stable checkpoint too. A view that was entered since
-    /// may have begun before that.
+    /// must lead to that checkpoint: after --vote, the vote may be of a discarded history.
     /// </summary>
     private bool TryRestoreLowMark(in ViewChangeEntry vote)
     {
         bool checkpointsAreDurable = core.ReceiptEra.HasBegun && core.Config.Durability == Durability.Disk;
-        if (vote.View < core.View.LastEntered || !checkpointsAreDurable)
+        SeqNum lost = core.Marks.CheckpointAfter(vote.Seq - core.Config.LogSize - 1);
+        if ((vote.View < core.View.LastEntered && core.View.DecidedThrough < lost) || !checkpointsAreDurable)
         {
             return false;
         }
-        core.Marks.RaiseFloor(core.Marks.CheckpointAfter(vote.Seq - core.Config.LogSize - 1));
+        core.Marks.RaiseFloor(lost);
         return true;
     }
 

@@ -133,6 +133,12 @@ public static partial class MutantList
         {
             Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
         },
+        new("receipt-after-view", "a receipt shows a lost checkpoint also to a replica that has entered a view",
+            "durability.md, Receipts", Engine("Recovery/LostVotes"), " && core.View.DecidedThrough < lost)", ")")
+        {
+            Test = "PowerFailureProgressTests."
+                + "A_replica_takes_back_its_votes_above_its_log_also_after_it_has_entered_a_view",
+        },
         new("mark-view", "a durability mark makes batches safe in its own view only",
             "durability.md, What is on the disks", Engine("Durability/DurabilityMark"),
             "views.Accepts(View) ? Seq : default", "Seq")

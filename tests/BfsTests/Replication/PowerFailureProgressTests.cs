@@ -142,6 +142,41 @@ public sealed class PowerFailureProgressTests
         Assert.True(a.Add() == 23, a.ToString());
     }
 
+    /// <summary>
+    /// Replica 2 keeps its power, and has prepared a batch above the others' logs. They enter a view without it, and
+    /// replica 3 fails before their lost checkpoint is stable again, as in combined seed 7042.
+    /// </summary>
+    [Fact]
+    public void A_replica_takes_back_its_votes_above_its_log_also_after_it_has_entered_a_view()
+    {
+        using var a = new AdministeredCluster(period: 4);
+        a.Cluster.Filter = (_, _, m) => m.Tag() != MessageTag.Checkpoint;
+        a.Work(4 - (int)a.Replicas[2].LastCommitted.Value);
+        a.Pass(100_000);
+        a.Cluster.Logs.ForEach(log => log.SyncWanted = _ => { });
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Work(5);
+        a.Pass(100_000);
+        Assert.True(a.Replicas[2] is { StableCheckpoint.Value: 4, LastCommitted.Value: > 8 }, a.ToString());
+        a.Cluster.Logs[2].SyncWanted = null;
+        a.Cluster.Logs[2].SyncAll();
+
+        a.FailPower(0, 1, 3);
+        a.Cluster.Filter = (to, from, m) => to != 2 && from != 2 && m.Tag() != MessageTag.Checkpoint;
+        a.Boot(0, 1, 3);
+        a.Pass(Second);
+        View entered = a.Replicas[0].View;
+        Assert.True(entered.Value > 0 && a.Replicas[0].ViewActive && a.Replicas[0].StableCheckpoint.Value == 0,
+            a.ToString());
+
+        a.Cluster.Ended.Add(3);
+        a.Replicas[0].LeaveView();
+        a.Replicas[1].LeaveView();
+        a.Cluster.Run();
+        a.Cluster.Filter = (_, _, m) => m.Tag() != MessageTag.Checkpoint || a.Replicas[0].ViewActive;
+        Assert.True(a.Add(client: 1) is not null, a.ToString());
+    }
+
     [Fact]
     public void A_replica_that_lost_power_waits_for_the_help_of_an_idle_quorum()
     {
