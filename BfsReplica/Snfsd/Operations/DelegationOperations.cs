@@ -313,7 +313,11 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
 
     private void Grant(scoped in Caller caller)
     {
-        _silent.Remove(caller.Client);
+        // A Changes ends the silence itself, once it has marked the snapshots that lack it.
+        if (!caller.IsWriteBack)
+        {
+            _silent.Remove(caller.Client);
+        }
         ref Superblock super = ref volume.ChangeSuper();
         (super.DelegatedTo, super.DelegatedChanges) = ((uint)caller.Client + 1, 0);
         super.DelegatedNanos = volume.Has(Feature.ClockSteps) ? times.NowNanos(caller) : 0;

@@ -89,6 +89,21 @@ public sealed class SilentHolderTests : IDisposable
         Assert.Equal(["first", "second"], Marked);
     }
 
+    [Fact]
+    public void Late_changes_mark_the_snapshots_though_they_bring_a_new_delegation()
+    {
+        Revoke();
+        _drive.Take("first");
+        _drive.Take("second");
+        Files.NextTime += SnapshotDrive.Hour;
+
+        WriteBackLate(client: 0, new Change(0, default, Files.Encode(() => Files.Delegate())));
+
+        Assert.Equal(1u, Files.Service.Volume.Super.DelegatedTo);
+        Assert.Equal(["first", "second"], Marked);
+        Assert.True(Annex.Read(Files.Service.Volume, AnnexPage.SilentHolders).IsEmpty);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -157,11 +172,11 @@ public sealed class SilentHolderTests : IDisposable
         Assert.Empty(Marked);
     }
 
-    private void WriteBackLate(int client)
+    private void WriteBackLate(int client, params Change[] more)
     {
         Files.Client = client;
         byte[] changes = TestVolume.ChangesOperation(
-            new Change(0, default, Files.Encode(() => Files.Mkdir(FileHandle.Root, "queued"))));
+            [new Change(0, default, Files.Encode(() => Files.Mkdir(FileHandle.Root, "queued"))), .. more]);
         // After the header of root without groups: how many changes precede these.
         BitConverter.TryWriteBytes(changes.AsSpan(12), FileLimits.Late + (ulong)Files.NextTime);
         Assert.Equal(Errno.Ok, Files.Execute(changes).Status);
