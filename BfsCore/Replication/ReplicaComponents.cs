@@ -153,7 +153,7 @@ internal sealed class ReplicaComponents
         Queries = new(core, machine, sets, retained, Proposer, rejoinRule);
         var request = new OwnRecoveryRequest(id, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
-        LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor);
+        LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor, store);
         var forced = new ForcedRejoin(core.Clock, core.Mode, machine, retained, CatchUp, rollCall);
         Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced, rejoinRule);
 

@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// (docs/internals/durability.md, "Receipts"). They join Q, so the next VIEW-CHANGE backs what has prepared elsewhere.
 /// </summary>
 internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, BatchReader batches,
-    StatusSchedule schedule, BatchExecutor executor)
+    StatusSchedule schedule, BatchExecutor executor, ViewChangeStore store)
 {
     /// <summary>Votes whose batch is still to come, by number: a replica must be able to supply what Q names.</summary>
     private readonly SortedDictionary<long, ViewChangeEntry> _awaited = [];
@@ -64,20 +64,27 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
         && (core.ReceiptEra.Covers(vote.Seq) || !executor.TryFindOwn(vote.Seq, out Digest own) || own == vote.Digest);
 
     /// <summary>
-    /// The vote was inside the water marks, so the log has lost a stable checkpoint too. A view that was entered since
-    /// must lead to that checkpoint: after --vote, the vote may be of a discarded history.
+    /// The vote was inside the water marks, so the log has lost a stable checkpoint too. If a view was entered since,
+    /// the vote may be of a discarded history, and the present one has to show that it has got as far.
     /// </summary>
     private bool TryRestoreLowMark(in ViewChangeEntry vote)
     {
         bool checkpointsAreDurable = core.ReceiptEra.HasBegun && core.Config.Durability == Durability.Disk;
         SeqNum lost = core.Marks.CheckpointAfter(vote.Seq - core.Config.LogSize - 1);
-        if ((vote.View < core.View.LastEntered && core.View.DecidedThrough < lost) || !checkpointsAreDurable)
+        if ((vote.View < core.View.LastEntered && !QuorumHasReached(lost)) || !checkpointsAreDurable)
         {
             return false;
         }
         core.Marks.RaiseFloor(lost);
         return true;
     }
+
+    /// <summary>Whether 2f+1 VIEW-CHANGEs name the same checkpoint there or later.</summary>
+    private bool QuorumHasReached(SeqNum checkpoint) => Enumerable.Range(0, core.N)
+        .Where(replica => store[replica].IsFor(core.View.Current))
+        .SelectMany(replica => store[replica].Facts!.Checkpoints.Select(c => (c.Seq, c.Digest)).Distinct())
+        .Where(named => named.Seq >= checkpoint)
+        .CountBy(named => named).Any(named => named.Value >= core.Quorums.Quorum);
 
     private void Restore(in ViewChangeEntry vote)
     {

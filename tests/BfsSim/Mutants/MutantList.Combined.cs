@@ -134,7 +134,8 @@ public static partial class MutantList
             Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
         },
         new("receipt-after-view", "a receipt shows a lost checkpoint also to a replica that has entered a view",
-            "durability.md, Receipts", Engine("Recovery/LostVotes"), " && core.View.DecidedThrough < lost)", ")")
+            "durability.md, Receipts", Engine("Recovery/LostVotes"), " && !QuorumHasReached(lost))",
+            " && !QuorumHasReached(lost + 100))")
         {
             Test = "PowerFailureProgressTests."
                 + "A_replica_takes_back_its_votes_above_its_log_also_after_it_has_entered_a_view",

@@ -170,9 +170,15 @@ public sealed class PowerFailureProgressTests
             a.ToString());
 
         a.Cluster.Ended.Add(3);
+        a.Cluster.Filter = (_, _, _) => false;
         a.Replicas[0].LeaveView();
         a.Replicas[1].LeaveView();
         a.Cluster.Run();
+        // Replica 2 could be a liar with a receipt from a discarded history, so its word and one more do not suffice.
+        a.Cluster.Filter = (to, from, m) => m.Tag() != MessageTag.Checkpoint && (to, from) is not ((0, 1) or (1, 0));
+        a.Pass(2 * Second);
+        Assert.Equal((0, 0), (a.Replicas[0].LowWaterMark.Value, a.Replicas[1].LowWaterMark.Value));
+
         a.Cluster.Filter = (_, _, m) => m.Tag() != MessageTag.Checkpoint || a.Replicas[0].ViewActive;
         Assert.True(a.Add(client: 1) is not null, a.ToString());
     }
