@@ -46,6 +46,9 @@ internal sealed class FileServiceFuzzer : IDisposable
     private long? _spaceLimit;
     private int _version;
 
+    /// <summary>The snapshot checker reads whole trees from the same volume, which is no work of the service.</summary>
+    private long _checkerReads;
+
     public FileServiceFuzzer(ulong seed, bool hasSnapshots = false, bool hasChunks = false)
     {
         (_random, _hasHolders, _hasChunks) = (new SimRandom(seed), seed % 2 == 0, hasChunks);
@@ -237,7 +240,9 @@ internal sealed class FileServiceFuzzer : IDisposable
         // Before version 8 each change in a Changes may be an Allocate or a Copy of 128 blocks.
         long byBatch = _version < 8 ? 2500 + (FileLimits.MaxChanges * 128) : 2500;
         long dirtied = op == FileOp.Changes ? byBatch : 700;
-        Work.Of(_pages, Volume, () => reply = Execute(operation, isCommand))
+        _checkerReads = 0;
+        Work work = Work.Of(_pages, Volume, () => reply = Execute(operation, isCommand));
+        (work with { Reads = work.Reads - _checkerReads })
             .AssertAtMost(reads: op == FileOp.Changes ? 80_000 : 30_000, dirtied);
         Assert.Equal(Work.Checkpoint(_pages), Work.Checkpoint(_twinPages));
         Assert.Empty(ConsistencyCheck.Run(_service));
@@ -278,7 +283,9 @@ internal sealed class FileServiceFuzzer : IDisposable
         Assert.True(_result.AsSpan(0, _twin.Execute(context, operation, _result)).SequenceEqual(result));
         if (_snapshots is not null && !readOnly)
         {
+            long before = Volume.InodeReads + Volume.BlockReads;
             _history = _snapshotChecker.After(_history, context, operation, result);
+            _checkerReads = Volume.InodeReads + Volume.BlockReads - before;
         }
         return isBackground ? default : new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]);
     }
