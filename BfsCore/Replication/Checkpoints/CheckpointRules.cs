@@ -1,3 +1,4 @@
+using System.Numerics;
 using BfsCore.Messages;
 using BfsCore.State;
 
@@ -18,10 +19,11 @@ internal interface ICheckpointRule
     bool TryFindTarget(SeqNum above, out SeqNum seq, out Digest digest);
 
     /// <summary>
-    /// Whether a target that so many others have announced shows that a quorum has stored this replica's stable
+    /// Whether a target that these others have announced shows that a quorum has stored this replica's stable
     /// checkpoint or a later one without it, so that no view needs its state.
     /// </summary>
-    bool ShowsThatQuorumIsAhead(SeqNum target, int announcers);
+    /// <param name="holders">One bit for each.</param>
+    bool ShowsThatQuorumIsAhead(SeqNum target, ulong holders);
 
     /// <summary>Takes a CHECKPOINT message that is no vote, if it is one.</summary>
     /// <param name="seq">The checkpoint that is now known to be stable; zero if the message was dropped.</param>
@@ -53,8 +55,10 @@ internal sealed class VotedCheckpoints(ReplicaCore core, CheckpointVotes votes) 
     /// A silent replica must not force a large transfer into memory. One of f+1 is correct, and its batches have
     /// committed, so a quorum's low water marks are at most L below the target: beyond this replica's whole log.
     /// </summary>
-    public bool ShowsThatQuorumIsAhead(SeqNum target, int announcers) => announcers >= core.Quorums.Quorum
-        || (announcers >= core.Quorums.Weak && target > core.Marks.Low + (2 * core.Config.LogSize));
+    public bool ShowsThatQuorumIsAhead(SeqNum target, ulong holders) =>
+        BitOperations.PopCount(holders & ~votes.OnlyNaming(target)) >= core.Quorums.Quorum
+        || (BitOperations.PopCount(holders) >= core.Quorums.Weak
+            && target > core.Marks.Low + (2 * core.Config.LogSize));
 
     public bool TryTakeNotice(ReadOnlySpan<byte> message, out SeqNum seq)
     {
@@ -99,7 +103,7 @@ internal sealed class DurableCheckpoints(ReplicaCore core, PagedState pages, Sta
     }
 
     /// <summary>Only stable checkpoints are fetched.</summary>
-    public bool ShowsThatQuorumIsAhead(SeqNum target, int announcers) => announcers > 0;
+    public bool ShowsThatQuorumIsAhead(SeqNum target, ulong holders) => holders != 0;
 
     public void NoteViewStart(SeqNum seq, in Digest digest) => _notices[core.Id.Value] = (seq, digest);
 

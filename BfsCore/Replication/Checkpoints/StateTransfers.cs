@@ -61,7 +61,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
     {
         foreach (ReplicaId holder in holders)
         {
-            votes.Add(checkpoint, holder, digest, core.Marks.Low);
+            votes.AddNamed(checkpoint, holder, digest, core.Marks.Low);
         }
         _viewStart = (checkpoint, digest);
         Consider(stuck: true);

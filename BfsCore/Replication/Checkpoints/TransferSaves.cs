@@ -90,6 +90,6 @@ internal sealed class TransferSaves(ReplicaCore core, PagedState pages, StateMac
             // The operator says that no quorum is left, whatever one has held before.
             return count >= core.Quorums.Quorum || (core.Mode.IsBlank && core.Marks.Stable.Value == 0);
         }
-        return rule.ShowsThatQuorumIsAhead(target, count);
+        return rule.ShowsThatQuorumIsAhead(target, holders);
     }
 }

@@ -26,6 +26,9 @@ public sealed class CheckpointVotes
     // next, and then neither checkpoint is the latest of f+1.
     private readonly (SeqNum Seq, Digest Digest)[] _announced;
 
+    // For each replica, a checkpoint that only its VIEW-CHANGE has named; zero if there is none.
+    private readonly SeqNum[] _onlyNamed;
+
     // In BFT-PK, the announcements' signatures; zeros if unsigned.
     private readonly byte[] _signatures;
 
@@ -36,6 +39,7 @@ public sealed class CheckpointVotes
         _rows = [.. Enumerable.Range(0, (config.LogSize / config.CheckpointPeriod) + 1).Select(_ => new Row(config.N))];
         _n = config.N;
         _announced = new (SeqNum, Digest)[config.N * _rows.Length];
+        _onlyNamed = new SeqNum[config.N];
         _signatures = new byte[config.Format.Signed ? _announced.Length * MessageFormat.SignatureBytes : 0];
     }
 
@@ -46,6 +50,10 @@ public sealed class CheckpointVotes
     public void Add(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum lowWaterMark,
         ReadOnlySpan<byte> signature = default)
     {
+        if (seq >= _onlyNamed[replica.Value])
+        {
+            _onlyNamed[replica.Value] = default;
+        }
         int index = IndexOf(replica.Value, seq);
         ref (SeqNum Seq, Digest Digest) last = ref _announced[index];
         if (seq > last.Seq || (seq == last.Seq && digest != last.Digest))
@@ -68,6 +76,25 @@ public sealed class CheckpointVotes
             row.Votes.Clear();
         }
         row.Votes.Change(replica, digest);
+    }
+
+    /// <summary>Records a VIEW-CHANGE's checkpoint, which its sender may have fetched and not saved yet.</summary>
+    internal void AddNamed(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum lowWaterMark)
+    {
+        bool isSaved = Announced(replica, seq, digest) && _onlyNamed[replica.Value] != seq;
+        Add(seq, replica, digest, lowWaterMark);
+        _onlyNamed[replica.Value] = isSaved ? default : seq;
+    }
+
+    /// <summary>The replicas that have named a checkpoint, but sent no CHECKPOINT for it, one bit for each.</summary>
+    internal ulong OnlyNaming(SeqNum seq)
+    {
+        ulong replicas = 0;
+        for (int i = 0; i < _n; i++)
+        {
+            replicas |= _onlyNamed[i] == seq ? 1UL << i : 0;
+        }
+        return replicas;
     }
 
     /// <summary>How many replicas announced this digest for this number.</summary>

@@ -10,7 +10,7 @@ internal static class TransferMutants
     public static Mutant[] All { get; } =
     [
         new("transfer-give-up", "the old state is given up only when a quorum has gone beyond it", Source, Saves,
-            "return rule.ShowsThatQuorumIsAhead(target, count);", "return count > 0;")
+            "return rule.ShowsThatQuorumIsAhead(target, holders);", "return count > 0;")
         {
             Test = "LargeTransferTests.A_state_is_given_up_only_if_a_quorum_has_gone_beyond_it",
         },

@@ -155,6 +155,20 @@ public sealed class LargeTransferTests
         Assert.Equal(isGivenUp, disk.Saves > 0);
     }
 
+    /// <summary>A VIEW-CHANGE also names a fetched, unsaved checkpoint, as in combined seed 6602.</summary>
+    [Fact]
+    public void A_state_is_not_given_up_for_a_checkpoint_that_only_view_changes_name()
+    {
+        using InMemoryCluster cluster = Behind(12, out Disk disk);
+        cluster.Filter = (to, _, m) => to != Late || m.Tag() != MessageTag.Checkpoint;
+        cluster.Replicas[0].LeaveView();
+        cluster.Replicas[1].LeaveView();
+        cluster.Replicas[2].LeaveView();
+        cluster.Pass(5_000_000);
+        Assert.InRange(cluster.Replicas[Late].Counters.PagesFetched, Pages, Pages + 10);
+        Assert.Equal(0, disk.Saves);
+    }
+
     [Fact]
     public void A_partial_state_is_neither_announced_nor_supplied_nor_returned_to()
     {
