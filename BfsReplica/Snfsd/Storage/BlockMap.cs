@@ -356,13 +356,17 @@ internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
 
     private void VisitTree(long block, int levels, long index, MapVisitor visitor)
     {
-        if (block == 0 || !visitor(block, levels, index))
+        if (block == 0 || !visitor(block, levels, index) || levels == 0)
         {
             return;
         }
-        for (int i = 0; levels > 0 && i < Fanout; i++)
+        // The visitor may read any amount of the state, so no span of it is kept.
+        Span<uint> children = stackalloc uint[Fanout * Words];
+        Pointers(block).CopyTo(children);
+        for (int i = 0; children[(i * Words)..].IndexOfAnyExcept(0u) is >= 0 and var found; i++)
         {
-            VisitTree(Get(Pointers(block), i), levels - 1, index + (i * SpanOf(levels - 1)), visitor);
+            i += found / Words;
+            VisitTree(Get(children, i), levels - 1, index + (i * SpanOf(levels - 1)), visitor);
         }
     }
 

@@ -182,4 +182,18 @@ public sealed class BoundedWorkTests : IDisposable
         }
         Assert.Equal(Errno.Ok, _volume.Unlink(Root, "file").Status);
     }
+
+    [Fact]
+    public void A_check_does_not_read_an_indirect_block_again_for_each_pointer()
+    {
+        const int Leaves = 20;
+        FileHandle file = _volume.NewFile(Root, "sparse");
+        for (ulong i = 1; i <= Leaves; i++)
+        {
+            Assert.Equal(Errno.Ok, _volume.Write(file, i << 23, [1]).Status);
+        }
+        long before = _volume.Service.Volume.BlockReads;
+        Assert.Empty(ConsistencyCheck.Run(_volume.Service));
+        Assert.InRange(_volume.Service.Volume.BlockReads - before, Leaves, 2 * Leaves);
+    }
 }
