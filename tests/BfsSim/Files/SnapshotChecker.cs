@@ -117,8 +117,7 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         {
             CheckFate(known, after, isNamed: command?.Deleted.Contains(known.Info.Id) == true);
         }
-        bool hasAnswered = context.Client != default
-            && (op == FileOp.Return || (op == FileOp.Changes && BitConverter.ToInt32(result) == 0));
+        bool hasAnswered = context.Client != default && IsAnswer(op, (Errno)BitConverter.ToInt32(result));
         if (context.Version >= PlanningVersion)
         {
             after = after with { Silent = SilentAfter(before, after, hasAnswered ? context.Client : default) };
@@ -152,6 +151,10 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         return op == FileOp.RestoreSnapshot && BitConverter.ToInt32(result) == 0 && reader.U32() != 0
             ? Encoding.Latin1.GetString(reader.Name()) : null;
     }
+
+    /// <summary>Whether an operation ends its client's silence. With another status it has not executed.</summary>
+    private static bool IsAnswer(FileOp op, Errno status) =>
+        (op, status) is (FileOp.Return, Errno.Ok or Errno.ESTALE) or (FileOp.Changes, Errno.Ok);
 
     /// <summary>Whether the pending snapshot is now taken and marked.</summary>
     private static bool HasGivenUp(SnapshotHistory before, SnapshotList list) => Readable(list).Any(info =>

@@ -36,6 +36,15 @@ public sealed class FileServiceFuzzTests(ITestOutputHelper output)
         fuzzer.Run(Steps / 2);
     }
 
+    [Theory]
+    [Trait("Category", "Long")]
+    [InlineData(208, true, true)] // A silent holder sends a malformed Return.
+    public void A_seed_that_has_failed_keeps_every_invariant(ulong seed, bool hasSnapshots, bool hasChunks)
+    {
+        using var fuzzer = new FileServiceFuzzer(seed, hasSnapshots, hasChunks);
+        fuzzer.Run(Steps);
+    }
+
     private void Fuzz(int seeds, bool hasSnapshots, IReadOnlyList<string> wanted, bool hasChunks = false)
     {
         var seen = new HashSet<Errno>();
