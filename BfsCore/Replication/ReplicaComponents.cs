@@ -168,10 +168,11 @@ internal sealed class ReplicaComponents
         // Retransmission
         var bulk = new BulkRetransmissions(core.N, config, core.Clock, core.View);
         var sender = new BatchSender(core.Format, core.Outbox, bulk);
-        ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit, forced,
-            new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
-        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender,
-            new ReceiptSender(core, sets, oldBatches, store, sender));
+        var missedView = new MissedView(core);
+        ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit,
+            missedView, forced, new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
+        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews,
+            missedView, sender, new ReceiptSender(core, sets, oldBatches, store, sender));
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
             pendingStatus, Bodies);
     }

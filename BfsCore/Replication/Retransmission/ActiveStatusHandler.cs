@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <summary>Answers STATUS-ACTIVE with what its sender lacks, under the present keys (§5.2).</summary>
 internal sealed class ActiveStatusHandler(ReplicaCore core, Reproposals reproposals, DiskReports diskReports,
     ProvisionalCheckpoint provisional, CheckpointAgreement checkpoints, OwnViewChange ownViewChange,
-    ViewExit exit, ForcedRejoin forced, BatchRetransmitter batches)
+    ViewExit exit, MissedView missed, ForcedRejoin forced, BatchRetransmitter batches)
 {
     public void OnStatus(ReadOnlySpan<byte> message)
     {
@@ -25,6 +25,7 @@ internal sealed class ActiveStatusHandler(ReplicaCore core, Reproposals repropos
             return;
         }
         exit.NoteStatus(status.View);
+        missed.NoteActive(from, status.View);
         forced.NoteStatus(from, status.View, status.LastExecuted);
         provisional.NoteStable(from, status.StableCheckpoint);
         checkpoints.Resend(from, status.StableCheckpoint);

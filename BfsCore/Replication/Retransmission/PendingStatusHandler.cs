@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <summary>Answers STATUS-PENDING with what its sender needs to complete a view change (§5.2).</summary>
 internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatches, BatchReader batches,
     CheckpointAgreement checkpoints, ViewChangeStore store, OwnViewChange own, ViewExit exit, NewViews newViews,
-    BatchSender sender, ReceiptSender receipts)
+    MissedView missed, BatchSender sender, ReceiptSender receipts)
 {
     public void OnStatus(ReadOnlySpan<byte> message)
     {
@@ -25,6 +25,7 @@ internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatch
             return;
         }
         exit.NoteStatus(status.View);
+        missed.NotePending(from);
         checkpoints.Resend(from, status.StableCheckpoint);
         SendWantedBatches(status);
         if (status.View < core.View.Current)

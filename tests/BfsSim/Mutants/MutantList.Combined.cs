@@ -133,6 +133,21 @@ public static partial class MutantList
         {
             Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
         },
+        new("missed-view", "a replica follows f+1 others that work in a later view", "agreement.md, View changes",
+            Engine("ViewChange/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N")
+        {
+            Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
+        },
+        new("missed-view-quorum", "one status moves no replica to a later view", "agreement.md, View changes",
+            Engine("ViewChange/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length >= 1")
+        {
+            Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
+        },
+        new("missed-view-timer", "a replica that cannot enter the others' view times out", "agreement.md, View changes",
+            Engine("ViewChange/MissedView"), ".Length >= core.Quorums.RestOfQuorum", ".Length > core.N")
+        {
+            Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
+        },
         new("receipt-after-view", "a receipt shows a lost checkpoint also to a replica that has entered a view",
             "durability.md, Receipts", Engine("Recovery/LostVotes"), " && !QuorumHasReached(lost))",
             " && !QuorumHasReached(lost + 100))")

@@ -13,7 +13,8 @@ public sealed class ViewEntryTests
     {
         using var a = new AdministeredCluster();
         a.Work(2);
-        a.Cluster.Filter = (to, _, m) => to != 3 || m.Tag() is not (MessageTag.ViewChange or MessageTag.NewView);
+        a.Cluster.Filter = (to, _, m) =>
+            to != 3 || m.Tag() is not (MessageTag.ViewChange or MessageTag.NewView or MessageTag.StatusActive);
         a.Replicas[..3].ForEach(r => r.LeaveView());
         a.Work(operations);
         a.Pass(3_000_000);
@@ -51,5 +52,39 @@ public sealed class ViewEntryTests
 
         a.Cluster.Filter = (_, _, _) => true;
         Assert.Equal(1, a.Await(tag));
+    }
+
+    /// <summary>
+    /// Only the primary of view 5 has a VIEW-CHANGE to resend, as in combined seed 8436. The others entered that view
+    /// while they were non-voting.
+    /// </summary>
+    [Theory]
+    [InlineData(true, 5)]
+    [InlineData(false, 6)]
+    public void A_rebuilt_replica_joins_others_that_have_no_view_changes(bool othersAcknowledge, long commonView)
+    {
+        using var a = new AdministeredCluster(period: 4);
+        for (int view = 1; view <= 5; view++)
+        {
+            a.Replicas.ForEach(replica => replica.LeaveView());
+            a.Work(1);
+        }
+        bool hearsBackups = false;
+        a.Cluster.Filter = (to, from, m) => to != 3 || from == 1 || a.Replicas[0].View.Value > 5 || m.Tag() switch
+        {
+            MessageTag.ViewChange => false,
+            MessageTag.ViewChangeAck => othersAcknowledge,
+            MessageTag.StatusActive => hearsBackups,
+            _ => true,
+        };
+        a.LoseDisk(3);
+        a.Boot(3);
+        a.Pass(5_000_000);
+        // The status of one replica may be a lie.
+        Assert.True(a.Replicas[3] is { View.Value: 0, IsSilent: false }, a.ToString());
+
+        hearsBackups = true;
+        a.Pass(15_000_000);
+        Assert.True(a.Replicas.All(replica => replica.ViewActive && replica.View.Value == commonView), a.ToString());
     }
 }
