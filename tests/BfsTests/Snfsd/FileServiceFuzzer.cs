@@ -45,6 +45,7 @@ internal sealed class FileServiceFuzzer : IDisposable
     private long _nowNanos = 1_700_000_000_000_000_000;
     private long? _spaceLimit;
     private int _version;
+    private (Digest State, long SizeBytes, int Version) _consistent;
 
     /// <summary>The snapshot checker reads whole trees from the same volume, which is no work of the service.</summary>
     private long _checkerReads;
@@ -244,8 +245,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         Work work = Work.Of(_pages, Volume, () => reply = Execute(operation, isCommand));
         (work with { Reads = work.Reads - _checkerReads })
             .AssertAtMost(reads: op == FileOp.Changes ? 80_000 : 30_000, dirtied);
-        Assert.Equal(Work.Checkpoint(_pages), Work.Checkpoint(_twinPages));
-        Assert.Empty(ConsistencyCheck.Run(_service));
+        CheckState();
         if (_version < 8)
         {
             return reply;
@@ -261,6 +261,18 @@ internal sealed class FileServiceFuzzer : IDisposable
             CheckQuotas(op, quotas);
         }
         return reply;
+    }
+
+    private void CheckState()
+    {
+        Digest digest = Work.Checkpoint(_pages);
+        Assert.Equal(digest, Work.Checkpoint(_twinPages));
+        // Two steps in three change nothing.
+        if (_consistent != (digest, _sizeBytes, _version))
+        {
+            Assert.Empty(ConsistencyCheck.Run(_service));
+            _consistent = (digest, _sizeBytes, _version);
+        }
     }
 
     private Reply Execute(byte[] operation) => Execute(operation, isCommand: false);
