@@ -83,7 +83,7 @@ internal sealed class ReplicaComponents
         Registrations = new(core, machine, Members, leases, pending, systemRequests, MemberChanges);
         var rollCall = new RollCall(id, core.N);
         Confirmation = new(core, machine, Members, pending, disk, Durable, Versions, rollCall);
-        var system = new SystemOperations(core, machine, pending,
+        var system = new SystemOperations(core, machine, pending, systemRequests,
             [Recoveries, Space, MemberChanges, Registrations, statements, Versions]);
 
         // Clients

@@ -21,7 +21,7 @@ internal interface ISystemOperation
 
 /// <summary>Hands the requests of replicas to their operations.</summary>
 internal sealed class SystemOperations(ReplicaCore core, StateMachine machine, PendingRequests pending,
-    ISystemOperation[] operations)
+    SystemRequests requests, ISystemOperation[] operations)
 {
     public void Admit(in Request request, ReplicaId from, bool proven)
     {
@@ -35,6 +35,7 @@ internal sealed class SystemOperations(ReplicaCore core, StateMachine machine, P
 
     public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
     {
+        requests.NoteExecuted(request, from);
         if (machine.IsOfMember(from, request))
         {
             Find(request.Operation)?.Execute(request, from, seq, timeNanos);

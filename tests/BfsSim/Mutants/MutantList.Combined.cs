@@ -148,6 +148,11 @@ public static partial class MutantList
         {
             Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
         },
+        new("late-copies", "a backup drops late copies of a replica's request", "membership.md, Versions",
+            Engine("SystemOperations/SystemRequests"), "core.NowMicros < untilMicros", "untilMicros < 0")
+        {
+            Test = "VersionTests.Late_copies_of_the_request_do_not_keep_the_replicas_busy",
+        },
         new("receipt-after-view", "a receipt shows a lost checkpoint also to a replica that has entered a view",
             "durability.md, Receipts", Engine("Recovery/LostVotes"), " && !QuorumHasReached(lost))",
             " && !QuorumHasReached(lost + 100))")

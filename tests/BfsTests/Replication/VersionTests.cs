@@ -60,6 +60,34 @@ public sealed class VersionTests
     }
 
     /// <summary>Every later build must understand them.</summary>
+    /// <summary>In combined seed 10254 the primary ordered such copies for ever, 200 times a second.</summary>
+    [Fact]
+    public void Late_copies_of_the_request_do_not_keep_the_replicas_busy()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        List<byte[]> requests = cluster.Record((_, _, m) =>
+            Request.TryParse(m, cluster.Config.Format, out Request request)
+            && VersionRequest.TryParse(request.Operation, cluster.Config.Format));
+        for (int round = 0; round < 2; round++)
+        {
+            cluster.Replicas.ForEach(replica => replica.TellVersion());
+            cluster.Pass(100_000);
+        }
+        long BatchesAfterCopy()
+        {
+            long before = cluster.Replicas[0].LastExecuted.Value;
+            cluster.Inject(1, 0, requests[^1]);
+            cluster.Pass(100_000);
+            return cluster.Replicas[0].LastExecuted.Value - before;
+        }
+
+        Assert.Equal(0, BatchesAfterCopy());
+        // Its sender may repeat a request that was too early.
+        cluster.Pass(1_000_000);
+        Assert.InRange(BatchesAfterCopy(), 1, 4);
+        Assert.Equal(0, BatchesAfterCopy());
+    }
+
     [Fact]
     public void The_version_announcement_is_frozen()
     {
