@@ -15,11 +15,16 @@ internal sealed class MissedView(ReplicaCore core)
     /// <summary>The view in each replica's last STATUS-ACTIVE, and when it first and last named that.</summary>
     private readonly (View View, long FirstMicros, long LastMicros)[] _reports = new (View, long, long)[core.N];
 
-    /// <summary>A replica that has not entered its view sends a STATUS-PENDING before each STATUS-ACTIVE.</summary>
+    /// <summary>A replica that is stuck outside its view sends a STATUS-PENDING before each STATUS-ACTIVE.</summary>
     public void NotePending(ReplicaId from) => _reports[from.Value] = default;
 
     public void NoteActive(ReplicaId from, View view)
     {
+        if (core.Mode.IsEstimating)
+        {
+            // It drops the messages that would let it enter a view.
+            return;
+        }
         ref (View View, long FirstMicros, long LastMicros) report = ref _reports[from.Value];
         report = (view, view == report.View ? report.FirstMicros : core.NowMicros, core.NowMicros);
         if (view > core.View.Current && WorkingFrom(core.View.Current.Next) is var ahead
@@ -27,7 +32,8 @@ internal sealed class MissedView(ReplicaCore core)
         {
             core.Agenda.PostLeave(ahead.Min(), ViewChangeReason.OthersLeft);
         }
-        else if (!core.View.IsActive && WorkingFrom(core.View.Current).Length >= core.Quorums.RestOfQuorum)
+        else if (!core.View.IsActive && core.Mode.IsVoting
+            && WorkingFrom(core.View.Current).Length >= core.Quorums.RestOfQuorum)
         {
             // Nobody may be able to vouch for what the NEW-VIEW names. The others then follow into the next view.
             core.Timeouts.ExpectNewView(core.NowMicros);

@@ -6,7 +6,9 @@ namespace BfsCore.Replication;
 internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, RequestTimer requests, Proposer proposer,
     CatchUp catchUp, ViewChangeStore store)
 {
-    public long DeadlineMicros => Math.Min(core.Timeouts.DeadlineMicros, requests.DeadlineMicros);
+    /// <summary>A non-voting replica lets its timeouts expire, and must not be woken for them ever after.</summary>
+    public long DeadlineMicros =>
+        Math.Min(core.Mode.IsVoting ? core.Timeouts.DeadlineMicros : long.MaxValue, requests.DeadlineMicros);
 
     public void Tick()
     {

@@ -59,7 +59,6 @@ public sealed class VersionTests
         return BitConverter.ToInt32(result);
     }
 
-    /// <summary>Every later build must understand them.</summary>
     /// <summary>In combined seed 10254 the primary ordered such copies for ever, 200 times a second.</summary>
     [Fact]
     public void Late_copies_of_the_request_do_not_keep_the_replicas_busy()
@@ -88,6 +87,7 @@ public sealed class VersionTests
         Assert.Equal(0, BatchesAfterCopy());
     }
 
+    /// <summary>Every later build must understand them.</summary>
     [Fact]
     public void The_version_announcement_is_frozen()
     {

@@ -87,4 +87,34 @@ public sealed class ViewEntryTests
         a.Pass(15_000_000);
         Assert.True(a.Replicas.All(replica => replica.ViewActive && replica.View.Value == commonView), a.ToString());
     }
+
+    [Fact]
+    public void A_non_voting_replica_that_cannot_enter_its_view_sleeps()
+    {
+        using var a = new AdministeredCluster(period: 4);
+        a.Replicas.ForEach(replica => replica.LeaveView());
+        a.Work(9);
+        a.Cluster.Filter = (to, _, m) => to != 3
+            || m.Tag() is MessageTag.NewKey or MessageTag.ViewChange or MessageTag.StatusActive;
+        a.LoseDisk(3);
+        a.Boot(3);
+        a.Pass(5_000_000);
+        Assert.True(a.Replicas[3] is { View.Value: 1, ViewActive: false, IsSilent: true }, a.ToString());
+        Assert.InRange(a.Replicas[3].NextDeadlineMicros, a.Cluster.NowMicros, long.MaxValue);
+    }
+
+    [Fact]
+    public void A_replica_follows_no_status_while_its_recovery_estimates()
+    {
+        using var a = new AdministeredCluster();
+        a.Cluster.Filter = (to, _, m) => to != 3 || m.Tag() != MessageTag.ReplyStable;
+        a.Restart(3, recover: true);
+        for (int view = 1; view <= 2; view++)
+        {
+            a.Replicas[..3].ForEach(replica => replica.LeaveView());
+            a.Work(1);
+        }
+        a.Pass(3_500_000);
+        Assert.True(a.Replicas[0].View.Value == 2 && a.Replicas[3].View.Value < 2, a.ToString());
+    }
 }
