@@ -23,7 +23,10 @@ internal static class OutageMutants
             Engine("Restart/VoteReplay"), "voted.Proof.CopyTo(entry.Receipts, 0);", ""),
         new("restart-keeps-p", "a cold restart keeps P, so that no view begins before a stable checkpoint", Receipts,
             Engine("ViewChange/VoteHistory"), "sets.Weaken(p => !core.ReceiptEra.Covers(p.Seq));",
-            "sets.WeakenAbove(core.Marks.Low);"),
+            "sets.WeakenAbove(core.Marks.Low);")
+        {
+            Test = "PowerFailureProgressTests.A_cold_restart_keeps_a_batch_with_receipts_in_P",
+        },
         new("vote-believes", "after --vote, blank replicas back the P of the survivor", Restart,
             Engine("Recovery/LostVotes"), "!(isBelieved || core.ReceiptKey.HasIssued(receipt, vote))",
             "!core.ReceiptKey.HasIssued(receipt, vote)")

@@ -183,6 +183,29 @@ public sealed class PowerFailureProgressTests
         Assert.True(a.Add(client: 1) is not null, a.ToString());
     }
 
+    /// <summary>A view that lacked the batch could begin before a checkpoint that is stable elsewhere.</summary>
+    [Fact]
+    public void A_cold_restart_keeps_a_batch_with_receipts_in_P()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.Cluster.Filter = (_, _, m) => m.Tag() != MessageTag.Commit;
+        a.Begin('a');
+        a.Pass(10_000);
+        SeqNum prepared = a.Replicas[1].LastExecuted;
+        Assert.True(prepared > a.Replicas[1].LastCommitted, a.ToString());
+        a.Cluster.Logs.ForEach(log => log.SyncAll());
+        a.FailPower(All);
+
+        List<byte[]> sent = a.Cluster.Record((_, from, m) => from == 1 && m.Is(MessageTag.ViewChange),
+            passes: (_, _, _) => true);
+        a.Boot(All);
+        a.Pass(Second);
+        Assert.True(ViewChange.TryParse(sent[0], a.Founding, out ViewChange first));
+        Assert.NotEqual(0, first.PreparedCount);
+        Assert.Equal(prepared, first.Prepared(first.PreparedCount - 1).Seq);
+    }
+
     [Fact]
     public void A_replica_that_lost_power_waits_for_the_help_of_an_idle_quorum()
     {
