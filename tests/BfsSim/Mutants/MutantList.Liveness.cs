@@ -28,7 +28,10 @@ public static partial class MutantList
         },
         new("resend-view-change", "view-changes are sent again whatever the timers say", "§5.2, pitfall 19",
             Engine("Retransmission/StatusTimer"), "viewChangeStatus.Send(); status.Send(); ownViewChange.Repeat();",
-            "status.Send();"),
+            "status.Send();")
+        {
+            Test = "ViewEntryTests.Lost_view_changes_are_sent_again_before_any_timeout",
+        },
         new("help-into-view", "a replica in an earlier view is sent the view-changes it lacks", "§5.2, pitfall 23",
             Engine("ViewChange/OwnViewChange"), "if (Sent is { } message)", "if (Sent is { Length: 0 } message)")
         {

@@ -117,4 +117,16 @@ public sealed class ViewEntryTests
         a.Pass(3_500_000);
         Assert.True(a.Replicas[0].View.Value == 2 && a.Replicas[3].View.Value < 2, a.ToString());
     }
+
+    [Fact]
+    public void Lost_view_changes_are_sent_again_before_any_timeout()
+    {
+        using var a = new AdministeredCluster();
+        a.Cluster.Filter = (_, _, m) => m.Tag() != MessageTag.ViewChange;
+        a.Replicas.ForEach(replica => replica.LeaveView());
+        a.Pass(50_000);
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Pass(500_000);
+        Assert.True(a.Replicas.All(replica => replica is { View.Value: 1, ViewActive: true }), a.ToString());
+    }
 }
