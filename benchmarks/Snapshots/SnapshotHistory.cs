@@ -19,7 +19,7 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
     private readonly Random _random = new(1);
     private readonly string _root = drive.Start();
 
-    public static int StepsOf(SnapshotSizes sizes) => 1 + (2 * sizes.Snapshots) + (2 * sizes.Runs);
+    public static int StepsOf(SnapshotSizes sizes) => 1 + (3 * sizes.Snapshots) + (2 * sizes.Runs);
 
     public static void Run(SnapshotSizes sizes, Results results, Action<string> onDone)
     {
@@ -43,9 +43,10 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
         MakeFiles();
         var writer = new SteadyWriter(_root);
         onDone("made the files");
-        drive.Remount();
+        // The first overwrite of a chunk's block takes pages, which must not count as held by the snapshots.
+        drive.WhileUnmounted(() => ChangeFiles(withSnapshots: false));
         long before = UsedBytes();
-        drive.WhileUnmounted(TakeAll);
+        drive.WhileUnmounted(() => ChangeFiles(withSnapshots: true));
         long held = UsedBytes() - before;
         for (int run = 0; run < sizes.Runs; run++)
         {
@@ -95,8 +96,10 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
             RandomBytes(sizes.LargeBytes));
     }
 
-    private void TakeAll()
+    /// <summary>Each call overwrites the same blocks.</summary>
+    private void ChangeFiles(bool withSnapshots)
     {
+        var places = new Random(2);
         using var client = new DriveClient(drive.Home);
         FileHandle small = client.Lookup(FileHandle.Root, Small);
         FileHandle large = client.Lookup(client.Lookup(FileHandle.Root, Large), Large);
@@ -107,17 +110,20 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
         })];
         for (int snapshot = 0; snapshot < sizes.Snapshots; snapshot++)
         {
-            client.CreateSnapshot(NameOf(snapshot));
+            if (withSnapshots)
+            {
+                client.CreateSnapshot(NameOf(snapshot));
+            }
             for (int i = 0; i < ChangedBlocks; i++)
             {
-                Change(files[_random.Next(files.Length)], SnapshotSizes.SmallBytes);
+                Change(files[places.Next(files.Length)], SnapshotSizes.SmallBytes);
                 Change(large, sizes.LargeBytes);
             }
-            onDone("taking snapshots");
+            onDone(withSnapshots ? "taking snapshots" : "changing the files");
         }
 
         void Change(FileHandle file, int bytes) =>
-            client.Write(file, (long)_random.Next(bytes / BlockBytes) * BlockBytes, RandomBytes(BlockBytes));
+            client.Write(file, (long)places.Next(bytes / BlockBytes) * BlockBytes, RandomBytes(BlockBytes));
     }
 
     /// <summary>Each time on a new mount, which has nothing cached.</summary>
