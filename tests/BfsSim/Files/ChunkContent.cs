@@ -1,3 +1,4 @@
+using System.Runtime.Intrinsics;
 using BfsCore;
 using BfsCore.FileProtocol;
 
@@ -11,11 +12,15 @@ internal static class ChunkContent
     {
         Span<byte> seed = stackalloc byte[Digest.SizeBytes];
         digest.Write(seed);
-        byte[] content = new byte[length];
-        for (int i = 0, at = offset; i < length; i++, at++)
+        SimulationException.Require(offset % Digest.SizeBytes == 0, "the offset is not aligned");
+        byte[] content = new byte[(length + Digest.SizeBytes - 1) / Digest.SizeBytes * Digest.SizeBytes];
+        for (int i = 0; i < length; i += Digest.SizeBytes)
         {
-            content[i] = (byte)((seed[at % Digest.SizeBytes] + (at / Digest.SizeBytes) + (at >> 12)) | 1);
+            int at = offset + i;
+            var position = Vector256.Create((byte)((at / Digest.SizeBytes) + (at >> 12)));
+            ((Vector256.Create<byte>(seed) + position) | Vector256<byte>.One).CopyTo(content, i);
         }
+        Array.Resize(ref content, length);
         return content;
     }
 
@@ -30,6 +35,11 @@ internal static class ChunkContent
         SimulationException.Require(window.IsMasked(start / ChunkWire.UnitBytes) || !mask.ContainsAnyExcept((byte)0),
             "a mask is not listed");
         byte[] chunk = Of(window.Chunk.Digest, start, Math.Clamp(window.Bytes - start, 0, ChunkWire.UnitBytes));
+        if (!mask.ContainsAnyExcept((byte)0))
+        {
+            chunk.CopyTo(data, 0);
+            return (window, data, chunk.Length > 0);
+        }
         bool shows = false;
         for (int i = 0; i < chunk.Length; i++)
         {

@@ -135,7 +135,7 @@ internal sealed class DriveReader(FileService service, Func<ExecutionContext> co
     };
 
     /// <summary>Up to the unit's end, with <see cref="ChunkContent"/>. MapChunks and Read must agree.</summary>
-    private byte[] ReadInUnit(FileHandle file, ulong offset, int length)
+    private ReadOnlySpan<byte> ReadInUnit(FileHandle file, ulong offset, int length)
     {
         int skipped = (int)(offset % ChunkWire.UnitBytes);
         ulong start = offset - (ulong)skipped;
@@ -156,7 +156,7 @@ internal sealed class DriveReader(FileService service, Func<ExecutionContext> co
         Errno status = Call(FileOp.Read, RangeOf(file, start, data.Length), out WireReader body);
         SimulationException.Require(shows ? status == Errno.EREMOTE : body.ToEnd().SequenceEqual(data),
             $"Read gives {status} and disagrees with ReadMasked");
-        return data[skipped..Math.Min(data.Length, skipped + length)];
+        return data.AsSpan(skipped..Math.Min(data.Length, skipped + length));
     }
 
     /// <returns>The size if there is none.</returns>
