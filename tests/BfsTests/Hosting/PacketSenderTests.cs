@@ -58,6 +58,6 @@ public sealed class PacketSenderTests
             delayMicros: 0);
         ReadOnlySpan<byte> contents = bytes;
         Assert.True(PacketAck.TryTake(ref contents, out PacketAck ack));
-        _sender.OnAck(ack, _nowMicros);
+        _sender.OnAck(ack, _nowMicros, isBulkActive: false);
     }
 }

@@ -120,6 +120,21 @@ public sealed class PathTests : IDisposable
         Assert.InRange(_arrived.Count * 60_000, 120 * 125_000 * 8 / 10, int.MaxValue);
     }
 
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(5, true)]
+    [InlineData(15, false)]
+    public void A_full_path_counts_as_slow_only_below_the_rate_of_a_stream(int megabits, bool isSlow)
+    {
+        _up.Megabits = megabits;
+        Send(6 * megabits);
+        Pass(2_000_000);
+        Assert.Equal(isSlow, _sender.Channel.IsSlow(_now));
+
+        Pass(6_000_000);
+        Assert.False(_sender.Channel.IsSlow(_now));
+    }
+
     [Fact]
     public void A_small_message_is_not_queued_twice_on_a_congested_path()
     {

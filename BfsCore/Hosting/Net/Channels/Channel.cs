@@ -101,6 +101,9 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
         LeastRoundTripMicros = _sender.LeastRoundTripMicros,
     };
 
+    /// <summary>See <see cref="ChannelPace"/>.</summary>
+    public bool IsSlow(long nowMicros) => _sender.IsSlow(nowMicros);
+
     public LinkState StateAt(long nowMicros) => _sender.StateAt(nowMicros, bulk.IsActive(nowMicros)) with
     {
         IsReceiving = _arrivals.IsReceiving(nowMicros),
@@ -217,7 +220,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
         _sender.OnReceiveWindow(ack.ReceiveWindow);
         if (ack.HasRanges && ack.Incarnation == (uint)_incarnation && ack.Latest < _sender.Next)
         {
-            _sender.OnAck(ack, nowMicros);
+            _sender.OnAck(ack, nowMicros, bulk.IsActive(nowMicros));
         }
         if (Fragment.Is(contents))
         {

@@ -34,6 +34,7 @@ internal sealed class PacketSender
     private readonly CongestionControl _congestion = new(PathMtu.MaxBytes);
     private readonly DelayWindow _window = new();
     private readonly StandingQueue _standing = new();
+    private readonly ChannelPace _pace = new();
     private readonly RepairFilter _repairs = new();
     private readonly PathMtu _mtu = new();
     private long _oldest;
@@ -75,6 +76,8 @@ internal sealed class PacketSender
     /// <summary>Whether the window is full with fewer packets than make the peer acknowledge at once.</summary>
     public bool IsBlockedBelow(int packets) =>
         _inFlightBytes >= _window.BytesAt(_polledMicros) && _inFlightBytes < (long)packets * PathMtu.MaxBytes;
+
+    public bool IsSlow(long nowMicros) => _pace.IsSlow(nowMicros);
 
     public bool NeedsSample(long nowMicros) => IsIdle && _standing.NeedsSample(nowMicros);
 
@@ -158,7 +161,8 @@ internal sealed class PacketSender
 
     public void OnReceiveWindow(int packets) => _congestion.OnReceiveWindow(packets);
 
-    public void OnAck(in PacketAck ack, long nowMicros)
+    /// <param name="isBulkActive">See <see cref="BulkActivity"/>.</param>
+    public void OnAck(in PacketAck ack, long nowMicros, bool isBulkActive)
     {
         PacketBody? latest = ack.Latest >= _oldest ? _inFlight[ack.Latest % MaxInFlight] : null;
         (long then, long thenMicros, long sentMicros, bool wasAlone) = latest is null
@@ -192,6 +196,8 @@ internal sealed class PacketSender
                 _congestion.LeastRoundTripMicros, _congestion.WindowBytes, nowMicros);
             _standing.Measured(roundTrip, _congestion.RoundTripMicros, nowMicros);
         }
+        bool isFull = isBulkActive && _standing.DelayMicros(nowMicros) > 0;
+        _pace.OnAcknowledged(_congestion.DeliveredBytes - before, isFull, nowMicros);
         SetTimer();
     }
 

@@ -11,12 +11,6 @@ internal sealed class StreamPace(long toleranceMicros)
     /// <summary>4 MB/s: a stream that has reached this carries bulk requests.</summary>
     public const int FastBytesPerMicro = 4;
 
-    /// <summary>
-    /// 1 MB/s: less than a stream's share of 100 Mbit/s with seven replicas, and more than CUBIC reaches at 1 % loss
-    /// and 20 ms.
-    /// </summary>
-    private const int MinBytesPerMicro = 1;
-
     private const int SlowStartRoundTrips = 8;
     private const long MinWindowBytes = 64 << 10;
     private const long ProofBytes = 1 << 20, ProofMicros = ProofBytes / FastBytesPerMicro;
@@ -65,5 +59,5 @@ internal sealed class StreamPace(long toleranceMicros)
         _lateMicros + Math.Max(0, nowMicros - DueMicros(bytes, sentMicros)) > ToleranceMicros;
 
     private long DueMicros(int bytes, long sentMicros) =>
-        Math.Max(_dueMicros, sentMicros + RoundTripMicros) + (bytes / MinBytesPerMicro);
+        Math.Max(_dueMicros, sentMicros + RoundTripMicros) + (bytes / ChannelPace.MinBytesPerMicro);
 }

@@ -18,6 +18,9 @@ internal interface IStreamHost
     /// <summary>Of the channel to the principal; zeros if there is none.</summary>
     LinkReport LinkTo(int principal);
 
+    /// <summary>Whether that channel finds the path too slow for a stream.</summary>
+    bool IsSlow(int principal, long nowMicros);
+
     void SendInDatagrams(int principal, ReadOnlySpan<byte> message);
 
     void ReceiveDatagrams(IMessageHandler handler);
@@ -41,6 +44,12 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
     /// <summary>A stream that has carried this much was fast, and the next rest is short again.</summary>
     private const long RedeemingBytes = 16 << 20;
 
+    /// <summary>A slow channel defers a trial only so long: TCP of other programs may be what starves it.</summary>
+    private const long MaxDeferralMicros = 30_000_000;
+
+    /// <summary>A stream that has carried this much has passed its trial.</summary>
+    private const long TrialBytes = 1 << 20;
+
     /// <summary>The least time between two connections that are accepted: each costs two threads.</summary>
     private const long AcceptMicros = 50_000;
 
@@ -55,6 +64,7 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
     private long _dialDelayMicros;
     private long _restEndMicros;
     private long _restMicros = FirstRestMicros;
+    private long? _deferredSinceMicros;
     private bool _hasSentSinceDial;
 
     public StreamKeys Keys => keys;
@@ -72,7 +82,7 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
             return false;
         }
         _forecast.Update(host.LinkTo(keys.Peer));
-        return connection.IsProven || _forecast.SuitsTcp;
+        return connection.IsProven || (_forecast.SuitsTcp && !DefersTrial(connection, nowMicros));
     }
 
     /// <summary>A message goes to the peer, by whichever way.</summary>
@@ -158,6 +168,22 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         Interlocked.Exchange(ref _offered, null)?.Dispose();
     }
 
+    /// <summary>A trial on a slow link wastes about a second of it, and bypasses <see cref="RepairFilter"/>.</summary>
+    private bool DefersTrial(StreamConnection connection, long nowMicros)
+    {
+        if (connection.HasUnhandled || connection.ArrivedBytes >= TrialBytes)
+        {
+            return false;
+        }
+        if (!host.IsSlow(keys.Peer, nowMicros))
+        {
+            _deferredSinceMicros = null;
+            return false;
+        }
+        _deferredSinceMicros ??= nowMicros;
+        return nowMicros - _deferredSinceMicros < MaxDeferralMicros;
+    }
+
     private void FallBack(StreamConnection connection, bool isTooSlow, long nowMicros)
     {
         Connection = null;
@@ -167,6 +193,7 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
             message.Release();
         }
         _forecast.ForgetRoundTrip();
+        _deferredSinceMicros = null;
         if (connection.ArrivedBytes >= RedeemingBytes || nowMicros - _restEndMicros > MaxRestMicros)
         {
             _restMicros = FirstRestMicros;

@@ -27,6 +27,8 @@ internal sealed class StreamEnd : IStreamHost, IMessageHandler, IDisposable
 
     public bool IsCut { get; set; }
 
+    public bool IsSlow { get; set; }
+
     /// <summary>A path without loss, so long that a stream may be half a minute late before it is given up.</summary>
     public LinkReport Link { get; set; } = new(Sent: 1 << 30, SentAgain: 0, 0) { LeastRoundTripMicros = 4_000_000 };
 
@@ -68,6 +70,8 @@ internal sealed class StreamEnd : IStreamHost, IMessageHandler, IDisposable
     SourceAddress IStreamHost.SourceOf(int principal) => default;
 
     LinkReport IStreamHost.LinkTo(int principal) => Link;
+
+    bool IStreamHost.IsSlow(int principal, long nowMicros) => IsSlow;
 
     void IStreamHost.SendInDatagrams(int principal, ReadOnlySpan<byte> message) => InDatagrams.Add(message.ToArray());
 

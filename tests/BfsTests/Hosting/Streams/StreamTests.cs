@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using BfsCore;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 using BfsTests.Replication;
@@ -101,6 +102,47 @@ public sealed class StreamTests : IDisposable
         Assert.False(client.TrySend(replica, Message(Large)));
         _proxy.Swallows = false;
         Passes(client, replica);
+    }
+
+    [Fact]
+    public void A_slow_channel_defers_a_new_stream_but_not_one_that_is_in_use()
+    {
+        (StreamEnd client, StreamEnd replica) = Connected();
+        client.IsSlow = true;
+        Assert.False(client.TrySend(replica, Message(Large)));
+
+        client.IsSlow = false;
+        Assert.True(client.TrySend(replica, Message(Large)));
+        client.IsSlow = true;
+        Assert.True(client.TrySend(replica, Message(Large)));
+    }
+
+    [Fact]
+    public void A_slow_channel_defers_a_stream_for_half_a_minute_at_most()
+    {
+        StreamEnd host = End(ClientId, null), replica = End(0, host.Remote = At(0));
+        host.IsSlow = true;
+        replica.Streams.UseSecret(0, ClientId, chosenHere: false, 1, Secret(1));
+        var peer = new StreamPeer(new StreamKeys(ClientId, 0), host,
+            new StreamSettings(RecordProtection.Encrypted, ToleranceMicros: 0, Changed: () => { }));
+        try
+        {
+            peer.UseSecret(chosenHere: true, 1, Secret(1), nowMicros: 0);
+            Until(() =>
+            {
+                peer.Maintain(mayAccept: true, WaitSet.ClockMicros);
+                return peer.Connection is { IsOpen: true };
+            });
+            long now = WaitSet.ClockMicros;
+
+            Assert.False(peer.IsUsable(now));
+            Assert.False(peer.IsUsable(now + 29_000_000));
+            Assert.True(peer.IsUsable(now + 30_000_000));
+        }
+        finally
+        {
+            peer.Close();
+        }
     }
 
     [Fact]
