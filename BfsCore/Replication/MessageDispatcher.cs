@@ -84,6 +84,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
         {
             parts.OwnViewChange.AnnounceIfHeldBack();
         }
+        parts.RetainedCheckpoints.ReachIfStable(seq);
         parts.Checkpoints.CheckStable(seq);
         if (!parts.Machine.IsWhole)
         {

@@ -119,6 +119,7 @@ internal sealed class ReplicaComponents
         IClaimRule claimRule = Choose<IClaimRule>(new MatchingClaims(core.Quorums, core.View, core.Mode, retained),
             new ClaimsOfView(core.View, core.Mode));
         CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor, claimRule);
+        RetainedCheckpoints = new(machine, retained, durableCheckpoints, Sync, CatchUp);
 
         // ViewChange
         var proofs = new ViewChangeProofs(core.Format, core.View, core.Keys);
@@ -137,7 +138,7 @@ internal sealed class ReplicaComponents
             new ViewStart(core, pages, machine, retained, checkpointVotes, Sync, provisional, Transfers, CatchUp, store,
                 rollback),
             new StableViewStart(id, core.Marks, core.Wal, core.Events, pages, machine, retained, durableCheckpoints,
-                Sync, Transfers, CatchUp, rollback));
+                Sync, Transfers, RetainedCheckpoints, rollback));
         var entry = new ViewEntry(core, machine, sets, pending, relay, Agreement, Proposer, Decided, Schedule, Sync,
             store, pendingStatus, ViewChangeReport, rollback, OwnViewChange, start);
         NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry, commitRule,
@@ -150,7 +151,7 @@ internal sealed class ReplicaComponents
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
         IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core, Fetch), new CrashRejoin(core));
-        Queries = new(core, machine, sets, retained, Proposer, rejoinRule);
+        Queries = new(core, machine, sets, retained, Proposer, Confirmation, rejoinRule);
         var request = new OwnRecoveryRequest(id, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
         LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor, store);
@@ -215,6 +216,7 @@ internal sealed class ReplicaComponents
     public StateTransfers Transfers { get; }
     public BatchExecutor Executor { get; }
     public CatchUp CatchUp { get; }
+    public RetainedCheckpoints RetainedCheckpoints { get; }
     public ViewChangeStore ViewChanges { get; }
     public OwnViewChange OwnViewChange { get; }
     public ViewChangeReport ViewChangeReport { get; }

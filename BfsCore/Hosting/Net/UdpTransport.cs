@@ -379,7 +379,8 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
 
     LinkReport IStreamHost.LinkTo(int principal) => _channels?.To(principal)?.Report ?? default;
 
-    bool IStreamHost.IsSlow(int principal, long nowMicros) => _channels?.To(principal)?.IsSlow(nowMicros) == true;
+    bool IStreamHost.IsSlow(int principal, long nowMicros) =>
+        !IsOnOneMachine && _channels?.To(principal)?.IsSlow(nowMicros) == true;
 
     SourceAddress IStreamHost.SourceOf(int principal)
     {

@@ -150,7 +150,7 @@ internal sealed class DurableCheckpoints(ReplicaCore core, PagedState pages, Sta
         return true;
     }
 
-    private bool TryFindNotice(SeqNum seq, out Digest digest)
+    public bool TryFindNotice(SeqNum seq, out Digest digest)
     {
         foreach ((SeqNum Seq, Digest Digest) notice in _notices)
         {

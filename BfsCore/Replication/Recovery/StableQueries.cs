@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// what it may have voted for. Also answers the queries of others.
 /// </summary>
 internal sealed class StableQueries(ReplicaCore core, StateMachine machine, ViewChangeSets sets,
-    RetainedBatches retained, Proposer proposer, IRejoinRule rule)
+    RetainedBatches retained, Proposer proposer, MemberConfirmation members, IRejoinRule rule)
 {
     public const long MaxIntervalMicros = 1_600_000;
 
@@ -94,6 +94,11 @@ internal sealed class StableQueries(ReplicaCore core, StateMachine machine, View
         }
         if (!core.Inbox.Verify(query.Replica, query.Header, query.Authenticator))
         {
+            return;
+        }
+        if (!rule.ExpectsLies && members.HasHeardOfSuccessor)
+        {
+            // Others already refuse this replica's keys, so the asker must not wait for a quorum with it.
             return;
         }
         (SeqNum checkpoint, SeqNum prepared) = OwnProgress();

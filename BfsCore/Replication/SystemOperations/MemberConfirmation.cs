@@ -21,6 +21,9 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     /// <summary>How many changes of which chain are known to be applied.</summary>
     private (Digest Chain, long Number) _appliedThrough;
 
+    /// <inheritdoc cref="MemberFollower.HasHeardOfSuccessor"/>
+    public bool HasHeardOfSuccessor => _follower.HasHeardOfSuccessor;
+
     public void FollowState()
     {
         FollowChain();

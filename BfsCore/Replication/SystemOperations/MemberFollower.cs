@@ -20,6 +20,9 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     /// <summary>Built on demand: a replica that catches up applies many changes in a row.</summary>
     private MemberChain Chain => _chain ??= new MemberChain(_applied);
 
+    /// <summary>Whether another has sent an authorized replacement of this replica, without vouching.</summary>
+    public bool HasHeardOfSuccessor => _chain is not null && _chain.Unfollowed().Exists(IsOfSuccessor);
+
     /// <summary>Restarts after the replica has applied a change, or rejected a discovered chain.</summary>
     public void Reset(ClusterConfig applied)
     {
@@ -57,6 +60,9 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
         SendQueries();
         return Chain.Advance(nowMicros).Count > 0 ? Chain.Members.Changes : [];
     }
+
+    private bool IsOfSuccessor(MemberChange change) => change.IsOfReplica && change.Principal == id.Value
+        && (ulong)change.Number > MemberChain.Incarnation(_applied, id);
 
     private void SendQueries()
     {

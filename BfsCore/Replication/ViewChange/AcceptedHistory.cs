@@ -52,6 +52,22 @@ internal sealed class AcceptedHistory(ReplicaCore core, PagedState pages, StateM
     {
     }
 
+    /// <summary>
+    /// A non-voting replica accepts batches without logging them. P outlives the process, and no view can begin while
+    /// it names a batch that nobody has.
+    /// </summary>
+    public void LogNamedBatches()
+    {
+        foreach (ViewChangeEntry named in sets.Prepared)
+        {
+            if (!core.Wal.Logged.Contains(named.Seq, named.Digest)
+                && oldBatches.Find(named.Seq, named.Digest) is { } batch)
+            {
+                core.Wal.Batch(batch);
+            }
+        }
+    }
+
     public void AddStableCheckpoint(List<ViewChangeEntry> checkpoints)
     {
         SeqNum low = core.Marks.Low;

@@ -25,6 +25,7 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         bool isValid = ViewChange.TryParse(message, core.Config, out ViewChange parsed);
         BfsAssert.That(isValid);
         store.Own.Set(parsed, message);
+        history.LogNamedBatches();
         core.Voter.CastViewChange(message, ReceiptsFor(parsed));
     }
 

@@ -9,7 +9,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class StableViewStart(ReplicaId id, WaterMarks marks, WriteAheadLog wal, IReplicaEvents events,
     PagedState pages, StateMachine machine, RetainedBatches retained, DurableCheckpoints checkpoints, LogSync sync,
-    StateTransfers transfers, CatchUp catchUp, HistoryRollback rollback) : IViewStart
+    StateTransfers transfers, RetainedCheckpoints retainedCheckpoints, HistoryRollback rollback) : IViewStart
 {
     public void Reach(in NewView newView)
     {
@@ -19,7 +19,7 @@ internal sealed class StableViewStart(ReplicaId id, WaterMarks marks, WriteAhead
         machine.DiscardCommitted(last.Next, new SeqNum(Limits.MaxNumber));
         sync.ForgetAbove(last);
         wal.Mark(VoteRecordKind.Undone, last);
-        ExecuteRetained(newView.Checkpoint, newView.CheckpointDigest);
+        retainedCheckpoints.Reach(newView.Checkpoint, newView.CheckpointDigest);
         retained.ReconcileWith(newView);
     }
 
@@ -36,8 +36,7 @@ internal sealed class StableViewStart(ReplicaId id, WaterMarks marks, WriteAhead
             return;
         }
         checkpoints.NoteViewStart(checkpoint, digest);
-        // A fetch would discard what may be the only copy that can be reached.
-        ExecuteRetained(checkpoint, digest);
+        retainedCheckpoints.Reach(checkpoint, digest);
         if (checkpoint <= machine.LastCommitted && pages.HasCheckpoint(checkpoint) && machine.IsWhole)
         {
             if (pages.CheckpointDigest(checkpoint) == digest)
@@ -50,14 +49,5 @@ internal sealed class StableViewStart(ReplicaId id, WaterMarks marks, WriteAhead
         var start = new ViewChangeEntry(checkpoint, digest, default);
         transfers.FetchViewStart(checkpoint, digest,
             s.Where(m => m.Replica != id && m.Checkpoints.Contains(start)).Select(m => m.Replica));
-    }
-
-    private void ExecuteRetained(SeqNum checkpoint, in Digest digest)
-    {
-        if (machine.IsWhole && !machine.IsTentative && retained.LeadsTo(checkpoint, digest))
-        {
-            catchUp.ExecuteLogged(retained, checkpoint);
-            sync.ConfirmRetained();
-        }
     }
 }

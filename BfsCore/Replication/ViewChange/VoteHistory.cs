@@ -18,6 +18,9 @@ internal interface IVoteHistory
 
     void DiscardUnnamedBatches();
 
+    /// <summary>Before a VIEW-CHANGE is sent, if it can name a batch that no vote or commit has logged.</summary>
+    void LogNamedBatches() { }
+
     /// <summary>Completes C, which has the checkpoints that are held here.</summary>
     void AddStableCheckpoint(List<ViewChangeEntry> checkpoints);
 }

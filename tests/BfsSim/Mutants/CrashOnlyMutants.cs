@@ -22,6 +22,26 @@ internal static class CrashOnlyMutants
         {
             Test = "ViewstampedTests.A_view_change_names_the_batches_that_its_sender_has_accepted",
         },
+        new("crash-log-reported", "a batch is logged before a VIEW-CHANGE names it", Source,
+            Engine("ViewChange/OwnViewChange"), "history.LogNamedBatches();", "")
+        {
+            Test = "ViewstampedTests.A_batch_that_a_non_voting_replica_has_accepted_and_reported_outlives_its_process",
+        },
+        new("crash-own-log", "a replica fetches no stable checkpoint that its log leads to", Source,
+            Engine("MessageDispatcher"), "parts.RetainedCheckpoints.ReachIfStable(seq);", "")
+        {
+            Test = "ViewstampedTests.A_replica_reaches_a_stable_checkpoint_by_its_own_log_instead_of_a_transfer",
+        },
+        new("crash-late-notice", "a notice shows nothing about later batches", Source,
+            Engine("Execution/RetainedCheckpoints"), "checkpoint > machine.LastCommitted && ", "")
+        {
+            Test = "ViewstampedTests.A_late_notice_of_a_retained_checkpoint_makes_no_later_batch_durable",
+        },
+        new("crash-replaced", "a replaced replica is no part of a quorum that remembers", Source,
+            Engine("Recovery/StableQueries"), "!rule.ExpectsLies && members.", "rule.ExpectsLies && members.")
+        {
+            Test = "ViewstampedTests.A_replaced_replica_that_still_runs_prevents_no_cold_restart",
+        },
         new("crash-damaged-log", "a replica whose log is damaged is blank", Source,
             "BfsCore/Hosting/Replicas/ReplicaStorage.cs",
             "_votes.HasLostRecords && !_toleratesLiars", "_votes.HasLostRecords && _toleratesLiars")

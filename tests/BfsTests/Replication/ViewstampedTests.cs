@@ -135,6 +135,108 @@ public sealed class ViewstampedTests
         Assert.Equal(1, cluster.Replicas[0].Counters.Rollbacks);
     }
 
+    /// <summary>As in crash-only seed 413. Only replica 1 has applied the change, and it has restarted since.</summary>
+    [Fact]
+    public void A_replaced_replica_that_still_runs_prevents_no_cold_restart()
+    {
+        using var a = new AdministeredCluster(firstVersion: ProtocolVersion.Latest,
+            adjust: config => config with { Tolerates = FaultModel.Crashes, Replicas = [.. config.Replicas.Take(3)] });
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.Cluster.Ended.Add(2);
+        a.Make(AdministeredCluster.Replacement(2, InMemoryCluster.NewKeyPair()));
+        a.FailPower(0);
+        a.MemberFiles[0].Clear();
+        a.Restart(1);
+        a.Restart(2);
+        a.Boot(0);
+
+        Assert.True(a.Add() == 2, a.ToString());
+    }
+
+    [Fact]
+    public void A_replica_waits_for_a_quorum_that_remembers_although_its_members_do_not_hear_each_other()
+    {
+        using InMemoryCluster cluster = ForgetAnOperation();
+        cluster.Filter = (to, from, _) => (to, from) is not ((0, 2) or (2, 0));
+        cluster.Ended.Remove(0);
+        cluster.Pass(60 * Second);
+        Assert.True(cluster.Replicas[1].IsSilent);
+
+        cluster.Filter = (_, _, _) => true;
+
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
+    /// <summary>As in crash-only seed 216.</summary>
+    [Fact]
+    public void A_late_notice_of_a_retained_checkpoint_makes_no_later_batch_durable()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        cluster.Ended.Add(2);
+        cluster.Filter = (_, _, bytes) => !bytes.Is(MessageTag.Checkpoint);
+        AddUpTo(cluster, 1);
+        cluster.Replicas[0].ReachCheckpoint();
+        cluster.Pass(Second / 10);
+        FailPower(cluster, 0, 1);
+        Assert.Equal(2, Count(cluster, s_add, RequestKind.Durable));
+
+        cluster.Logs[1].SyncWanted = _ => { };
+        Assert.True(cluster.Clients[0].TryInvoke(s_add, RequestKind.Durable, tag: 100));
+        cluster.Run();
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(3 * Second);
+
+        Assert.NotEqual(default, cluster.Replicas[1].StableCheckpoint);
+        Assert.DoesNotContain(100, cluster.Results[0].Completed.Keys);
+    }
+
+    /// <summary>As in crash-only seed 39.</summary>
+    [Fact]
+    public void A_batch_that_a_non_voting_replica_has_accepted_and_reported_outlives_its_process()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        Assert.Equal(1, Count(cluster, s_add, RequestKind.Durable));
+        cluster.Ended.Add(2);
+        FailPower(cluster, 1);
+        cluster.Pass(Second / 10);
+        Assert.Null(cluster.Invoke(s_add));
+        cluster.Pass(Second / 5);
+        cluster.Filter = (_, _, bytes) => !bytes.Is(MessageTag.ViewChange);
+        cluster.Ended.Add(0);
+        FailPower(cluster, 2);
+        cluster.Pass(Second);
+        Assert.False(cluster.Replicas[1].IsSilent);
+
+        cluster.Restart(1);
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(10 * Second);
+
+        Assert.Equal(3, Count(cluster, s_add));
+    }
+
+    /// <summary>As in crash-only seed 1389. During a transfer, only one replica would have a state.</summary>
+    [Fact]
+    public void A_replica_reaches_a_stable_checkpoint_by_its_own_log_instead_of_a_transfer()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        cluster.Ended.Add(2);
+        cluster.Filter = (to, _, bytes) => to != 1 || !bytes.Is(MessageTag.Checkpoint);
+        AddUpTo(cluster, 1);
+        cluster.Replicas[0].ReachCheckpoint();
+        cluster.Pass(Second / 10);
+        SeqNum stable = cluster.Replicas[0].StableCheckpoint;
+        Assert.True(stable > cluster.Replicas[1].StableCheckpoint);
+
+        List<byte[]> fetches = cluster.Record((_, _, bytes) => bytes.Is(MessageTag.Fetch), (_, _, _) => true);
+        FailPower(cluster, 1);
+        cluster.Replicas[1].LeaveView();
+        cluster.Pass(3 * Second);
+
+        Assert.Empty(fetches);
+        Assert.Equal(stable, cluster.Replicas[1].StableCheckpoint);
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
     [Fact]
     public void A_cluster_that_waits_for_no_disk_continues_after_a_power_failure()
     {
