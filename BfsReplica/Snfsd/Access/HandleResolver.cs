@@ -20,6 +20,10 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
         _rootIsTop = _confinement.Applies && op is FileOp.GetAttr or FileOp.Fsync or FileOp.Statfs or FileOp.GetQuotas;
     }
 
+    /// <summary>The handle of the file that a request means: a confined client's directory for the root.</summary>
+    public FileHandle Canonical(FileHandle handle) =>
+        _rootIsTop && handle == FileHandle.Root ? _confinement.Top : handle;
+
     /// <summary>Whether the client may learn anything about an inode, such as that it is in use.</summary>
     public bool IsVisible(uint number) =>
         !_confinement.Applies || (volume.InodeExists(number) && _confinement.Contains(volume, number));
@@ -56,10 +60,7 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
     /// <summary>The inode of a file, or a reserved inode.</summary>
     public Errno ResolveInode(FileHandle handle, out uint number)
     {
-        if (_rootIsTop && handle == FileHandle.Root)
-        {
-            handle = _confinement.Top;
-        }
+        handle = Canonical(handle);
         number = volume.SnapshotId == 0 ? handle.Inode : handle.LiveInode();
         if (!volume.InodeExists(number))
         {

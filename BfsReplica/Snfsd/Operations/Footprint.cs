@@ -141,6 +141,7 @@ internal sealed class Footprint(Volume volume, Directory directories, HandleReso
     /// <returns>False for a stale handle, with which the operation fails whatever any holder has queued.</returns>
     private bool Add(FileHandle handle)
     {
+        handle = handles.Canonical(handle);
         if (!volume.InodeExists(handle.Inode) || volume.PeekInode(handle.Inode).Generation != handle.Generation
             || !handles.IsVisible(handle.Inode))
         {

@@ -36,6 +36,21 @@ public sealed class ConfinedClientTests : IDisposable
         Assert.Equal(Errno.ESTALE, Confined.Lookup(Root, "home").Status);
     }
 
+    /// <summary>As in crash-only seed 1371. The holder may have changed the directory locally.</summary>
+    [Fact]
+    public void The_root_shows_no_attributes_of_a_directory_that_another_client_holds()
+    {
+        Assert.Equal(Errno.Ok, Confined.ReclaimOrphans().Status);
+        _volume.NextTime += 60_000_000_000;
+        _volume.AsRoot().Request(DelegationRequest.Begin, _top);
+        Assert.True(_volume.Service.Volume.PeekInode(_top.Inode).Mark.IsHeld);
+
+        Assert.Equal(Errno.EDELEGATED, Confined.GetAttr(Root).Status);
+
+        _volume.AsRoot().Return();
+        Assert.Equal(_top, Confined.GetAttr(Root).Handle);
+    }
+
     [Fact]
     public void No_link_rename_copy_or_lock_crosses_the_border()
     {
