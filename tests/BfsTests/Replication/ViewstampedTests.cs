@@ -135,22 +135,22 @@ public sealed class ViewstampedTests
         Assert.Equal(1, cluster.Replicas[0].Counters.Rollbacks);
     }
 
-    /// <summary>As in crash-only seed 413. Only replica 1 has applied the change, and it has restarted since.</summary>
+    /// <summary>As in crash-only seed 413. Only replica 1 has the change, and cannot vouch for it.</summary>
     [Fact]
     public void A_replaced_replica_that_still_runs_prevents_no_cold_restart()
     {
         using var a = new AdministeredCluster(firstVersion: ProtocolVersion.Latest,
             adjust: config => config with { Tolerates = FaultModel.Crashes, Replicas = [.. config.Replicas.Take(3)] });
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
-        a.Cluster.Ended.Add(2);
-        a.Make(AdministeredCluster.Replacement(2, InMemoryCluster.NewKeyPair()));
         a.FailPower(0);
-        a.MemberFiles[0].Clear();
+        a.MemberFiles[1][1] = a.SignBasic(AdministeredCluster.Replacement(2, InMemoryCluster.NewKeyPair()));
+        a.Cluster.KeysOf(1).Replace(2, a.MemberFiles[1][1].PublicKey);
         a.Restart(1);
         a.Restart(2);
+        a.Pass(2 * Second);
         a.Boot(0);
 
-        Assert.True(a.Add() == 2, a.ToString());
+        Assert.True(a.Add(timeoutMicros: 12 * Second) == 2, a.ToString());
     }
 
     [Fact]
