@@ -82,11 +82,45 @@ public sealed class SlowReplicasTests : IDisposable
     [Fact]
     public void Meta_data_counts_as_a_large_message()
     {
-        byte[] message = new byte[PagedState.Fanout * Digest.SizeBytes];
-        MessageHeader.Write(message, MessageTag.MetaData, 0, message.Length);
-        _hosts[0].SendToReplica(new ReplicaId(3), message);
+        SendToLast(MessageTag.MetaData, PagedState.Fanout * Digest.SizeBytes);
         Write(1, bytes: 16);
         Assert.True(_hosts[3].StateOf(new ReplicaId(0)).IsReceiving);
+    }
+
+    [Theory]
+    [InlineData(Bytes, 2_000, true)]
+    [InlineData(Bytes, 7_000, false)]
+    [InlineData(5_000, 2_000, false)] // It has arrived before the votes.
+    public void A_large_message_counts_as_arriving_for_a_while_when_votes_overtake_it(int bytes, int millis,
+        bool isReceiving)
+    {
+        Throttle(megabits: 1);
+        SendToLast(MessageTag.Data, bytes);
+        for (int i = 0; i < millis; i++)
+        {
+            if (i >= 100)
+            {
+                SendToLast(MessageTag.Commit, bytes: 160);
+            }
+            PassMillisecond();
+        }
+        Assert.Equal(isReceiving, _hosts[3].StateOf(new ReplicaId(0)).IsReceiving);
+    }
+
+    private void SendToLast(MessageTag tag, int bytes)
+    {
+        byte[] message = new byte[bytes];
+        MessageHeader.Write(message, tag, 0, message.Length);
+        // A full channel drops the copies of a message.
+        BitConverter.TryWriteBytes(message.AsSpan(^sizeof(long)), _cluster.NowMicros);
+        _hosts[0].SendToReplica(new ReplicaId(3), message);
+    }
+
+    private void PassMillisecond()
+    {
+        Array.ForEach(_hosts, host => host.Deliver());
+        _cluster.Pass(1_000, 1_000);
+        Array.ForEach(_hosts, host => host.Pump());
     }
 
     private void Throttle(int megabits) =>
@@ -113,9 +147,7 @@ public sealed class SlowReplicasTests : IDisposable
                 Assert.True(_cluster.Clients[0].TryInvoke([(byte)'a', 100, .. new byte[bytes]], readOnly: false,
                     results.NextTag++));
             }
-            Array.ForEach(_hosts, host => host.Deliver());
-            _cluster.Pass(1_000, 1_000);
-            Array.ForEach(_hosts, host => host.Pump());
+            PassMillisecond();
             Assert.True(_cluster.NowMicros - begin < 120_000_000, $"{end - results.Completed.Count} do not complete");
         }
         return _cluster.NowMicros - begin;

@@ -227,6 +227,10 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
             _arrivals.Add(contents, nowMicros);
             bulk.Note(nowMicros);
         }
+        else if (!contents.IsEmpty)
+        {
+            _arrivals.AddSmallMessages(nowMicros);
+        }
         return Opened.Current;
     }
 

@@ -2,12 +2,16 @@ namespace BfsCore.Hosting.Net;
 
 /// <summary>How fast large messages arrive from one peer.</summary>
 /// <param name="betweenReplicas">
-/// META-DATA counts too: a state transfer begins with enough of it to fill a slow link, and must not time out.
+/// A state transfer must not time out on a full link. So META-DATA counts too, with which a transfer begins, and so do
+/// the votes that overtake a large message.
 /// </param>
 internal sealed class FragmentArrivals(bool betweenReplicas)
 {
     /// <summary>A longer pause between two fragments is an outage, not a slow link.</summary>
     private const long MaxGapMicros = 500_000;
+
+    /// <summary>A large message that others have overtaken for so long may never continue.</summary>
+    private const long MaxOvertakenMicros = 5_000_000;
 
     private const int FragmentsPerTransfer = 50;
     private const int Smoothing = 16;
@@ -17,6 +21,10 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
 
     private readonly int _minMessageBytes = betweenReplicas ? Bundle.MaxMessageBytes : 4_096;
     private long _lastMicros = long.MinValue / 2;
+
+    /// <summary>The arrival of the last fragment, or of a packet that has overtaken the next one.</summary>
+    private long _busyMicros = long.MinValue / 2;
+    private bool _isUnfinished;
     private long _transferMicros;
     private int _samples;
 
@@ -24,7 +32,15 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
     public long TransferMicros(long nowMicros) =>
         _samples < FragmentsPerTransfer / 2 || nowMicros - _lastMicros > ExpiryMicros ? 0 : _transferMicros;
 
-    public bool IsReceiving(long nowMicros) => nowMicros - _lastMicros < MaxGapMicros;
+    public bool IsReceiving(long nowMicros) => nowMicros - _busyMicros < MaxGapMicros;
+
+    public void AddSmallMessages(long nowMicros)
+    {
+        if (betweenReplicas && _isUnfinished && IsReceiving(nowMicros) && nowMicros - _lastMicros < MaxOvertakenMicros)
+        {
+            _busyMicros = nowMicros;
+        }
+    }
 
     public void Add(ReadOnlySpan<byte> fragment, long nowMicros)
     {
@@ -43,6 +59,7 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
         {
             _samples = 0;
         }
-        _lastMicros = nowMicros;
+        _lastMicros = _busyMicros = nowMicros;
+        _isUnfinished = offset + fragment.Length - Fragment.HeaderBytes < totalBytes;
     }
 }
