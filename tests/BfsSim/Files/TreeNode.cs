@@ -11,6 +11,9 @@ internal sealed class TreeNode
 {
     private const int BlockBytes = PagedState.PageBytes;
 
+    /// <summary>Recent blocks by their hash. Tests read the same content many times.</summary>
+    private static readonly byte[]?[] s_recent = new byte[8192][];
+
     /// <summary>The blocks that are not all zero. An array is never changed, so copies share it.</summary>
     private SortedDictionary<ulong, byte[]> _blocks = [];
 
@@ -30,14 +33,17 @@ internal sealed class TreeNode
         {
             (ulong index, int at) = (offset / BlockBytes, (int)(offset % BlockBytes));
             int length = Math.Min(data.Length, BlockBytes - at);
-            if (_blocks.Remove(index, out byte[]? old) || data[..length].ContainsAnyExcept((byte)0))
+            _blocks.Remove(index, out byte[]? old);
+            ReadOnlySpan<byte> block = data[..length];
+            if (length < BlockBytes)
             {
-                byte[] block = old is null ? new byte[BlockBytes] : [.. old];
-                data[..length].CopyTo(block.AsSpan(at));
-                if (block.AsSpan().ContainsAnyExcept((byte)0))
-                {
-                    _blocks[index] = block;
-                }
+                byte[] whole = old is null ? new byte[BlockBytes] : [.. old];
+                block.CopyTo(whole.AsSpan(at));
+                block = whole;
+            }
+            if (block.ContainsAnyExcept((byte)0))
+            {
+                _blocks[index] = Intern(block);
             }
             data = data[length..];
             offset += (ulong)length;
@@ -74,6 +80,20 @@ internal sealed class TreeNode
         .Aggregate<string, TreeNode?>(this, (node, name) => node?.Names.GetValueOrDefault(name));
 
     public TreeNode Copy() => Copy([]);
+
+    private static byte[] Intern(ReadOnlySpan<byte> block)
+    {
+        var hash = new HashCode();
+        hash.AddBytes(block[..16]);
+        hash.AddBytes(block[^16..]);
+        int slot = hash.ToHashCode() & (s_recent.Length - 1);
+        byte[]? shared = s_recent[slot];
+        if (shared is null || !block.SequenceEqual(shared))
+        {
+            s_recent[slot] = shared = block.ToArray();
+        }
+        return shared;
+    }
 
     private TreeNode Copy(Dictionary<TreeNode, TreeNode> copies)
     {

@@ -277,7 +277,7 @@ internal sealed class FileServiceFuzzer : IDisposable
 
     private Reply Execute(byte[] operation) => Execute(operation, isCommand: false);
 
-    private Reply Execute(byte[] operation, bool isCommand)
+    private Reply Execute(byte[] operation, bool isCommand, bool reopens = true)
     {
         bool isBackground = isCommand || operation.Length == 0;
         bool readOnly = !isBackground && _service.IsReadOnly(operation);
@@ -288,7 +288,10 @@ internal sealed class FileServiceFuzzer : IDisposable
             DataFragments = 2,
             Clients = isBackground ? [.. _clients] : null,
         };
-        _twin.Open(RegionOf(_twinPages));
+        if (reopens)
+        {
+            _twin.Open(RegionOf(_twinPages));
+        }
         _pages.ReadOnlyGuard = readOnly;
         byte[] result = _result[.._checked.Execute(context, operation, _result)];
         _pages.ReadOnlyGuard = false;
@@ -338,7 +341,10 @@ internal sealed class FileServiceFuzzer : IDisposable
         }
         _calls.AsLimited(ClientGroup).Instead = Execute;
         bool isReached = _calls.GetAttr(handle).Status == Errno.Ok;
+        // The twin has just been reopened, and these many calls only read.
+        _calls.Instead = operation => Execute(operation, isCommand: false, reopens: false);
         bool hasPath = handle == FileHandle.Root || HasPath(FileHandle.Root, handle);
+        _calls.Instead = Execute;
         bool knowsAllParents = inode.IsDirectory || (inode.Nlink <= 2 && !HasBackgroundWork);
         // In doubt it reaches its own files, and no others.
         bool mayErr = inode.Uid == 1000 ? isReached && !inode.IsDirectory && inode.HasUnrecordedNames
