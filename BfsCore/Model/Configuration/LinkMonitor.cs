@@ -35,7 +35,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int blocking)
     private const long SlowestTransferMicros = 500_000;
 
     /// <summary>64 KB at 10 Mbit/s.</summary>
-    private const long SlowTransferMicros = 50_000;
+    public const long SlowTransferMicros = 50_000;
 
     private readonly long[] _values = new long[n];
 

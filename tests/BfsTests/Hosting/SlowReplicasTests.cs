@@ -88,14 +88,14 @@ public sealed class SlowReplicasTests : IDisposable
     }
 
     [Theory]
-    [InlineData(Bytes, 2_000, true)]
-    [InlineData(Bytes, 7_000, false)]
-    [InlineData(5_000, 2_000, false)] // It has arrived before the votes.
-    public void A_large_message_counts_as_arriving_for_a_while_when_votes_overtake_it(int bytes, int millis,
+    [InlineData(1, 2_000, true)]
+    [InlineData(1, 7_000, false)]
+    [InlineData(100, 2_000, false)]
+    public void A_large_message_counts_as_arriving_for_a_while_when_votes_overtake_it(int megabits, int millis,
         bool isReceiving)
     {
-        Throttle(megabits: 1);
-        SendToLast(MessageTag.Data, bytes);
+        Throttle(megabits);
+        SendToLast(MessageTag.Data, Bytes);
         for (int i = 0; i < millis; i++)
         {
             if (i >= 100)

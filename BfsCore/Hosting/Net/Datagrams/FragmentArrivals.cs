@@ -3,14 +3,14 @@ namespace BfsCore.Hosting.Net;
 /// <summary>How fast large messages arrive from one peer.</summary>
 /// <param name="betweenReplicas">
 /// A state transfer must not time out on a full link. So META-DATA counts too, with which a transfer begins, and so do
-/// the votes that overtake a large message.
+/// the votes that overtake large messages on a slow link.
 /// </param>
 internal sealed class FragmentArrivals(bool betweenReplicas)
 {
     /// <summary>A longer pause between two fragments is an outage, not a slow link.</summary>
     private const long MaxGapMicros = 500_000;
 
-    /// <summary>A large message that others have overtaken for so long may never continue.</summary>
+    /// <summary>After so long with only small messages, no large one is presumed to wait behind them.</summary>
     private const long MaxOvertakenMicros = 5_000_000;
 
     private const int FragmentsPerTransfer = 50;
@@ -22,9 +22,8 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
     private readonly int _minMessageBytes = betweenReplicas ? Bundle.MaxMessageBytes : 4_096;
     private long _lastMicros = long.MinValue / 2;
 
-    /// <summary>The arrival of the last fragment, or of a packet that has overtaken the next one.</summary>
+    /// <summary>The arrival of the last fragment, or of a packet that may have overtaken the next one.</summary>
     private long _busyMicros = long.MinValue / 2;
-    private bool _isUnfinished;
     private long _transferMicros;
     private int _samples;
 
@@ -36,7 +35,8 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
 
     public void AddSmallMessages(long nowMicros)
     {
-        if (betweenReplicas && _isUnfinished && IsReceiving(nowMicros) && nowMicros - _lastMicros < MaxOvertakenMicros)
+        if (betweenReplicas && _transferMicros > LinkSurvey.SlowTransferMicros && IsReceiving(nowMicros)
+            && nowMicros - _lastMicros < MaxOvertakenMicros)
         {
             _busyMicros = nowMicros;
         }
@@ -49,7 +49,7 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
             return;
         }
         // Before the first fragment of a message the peer may have had nothing to send.
-        if (IsReceiving(nowMicros) && offset > 0)
+        if (nowMicros - _lastMicros < MaxGapMicros && offset > 0)
         {
             long sample = (nowMicros - _lastMicros) * FragmentsPerTransfer;
             _transferMicros = Math.Max(1, _transferMicros + ((sample - _transferMicros) / Smoothing));
@@ -60,6 +60,5 @@ internal sealed class FragmentArrivals(bool betweenReplicas)
             _samples = 0;
         }
         _lastMicros = _busyMicros = nowMicros;
-        _isUnfinished = offset + fragment.Length - Fragment.HeaderBytes < totalBytes;
     }
 }
