@@ -22,7 +22,7 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     private (Digest Chain, long Number) _appliedThrough;
 
     /// <inheritdoc cref="MemberFollower.HasHeardOfSuccessor"/>
-    public bool HasHeardOfSuccessor => _follower.HasHeardOfSuccessor;
+    public bool HasHeardOfSuccessor => _follower.HasHeardOfSuccessor(core.NowMicros);
 
     public void FollowState()
     {

@@ -12,16 +12,21 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
 {
     private const long QueryIntervalMicros = 500_000;
 
+    /// <summary>An unconfirmed change may never have been executed. If it was, each query brings it again.</summary>
+    private const long RumorMicros = 10 * QueryIntervalMicros;
+
     private readonly MoveAnnouncer _announcer = new(id, members.N, outbox);
     private ClusterConfig _applied = members;
     private MemberChain? _chain;
     private long _queriedMicros = -QueryIntervalMicros;
+    private long _rumorEndMicros;
 
     /// <summary>Built on demand: a replica that catches up applies many changes in a row.</summary>
     private MemberChain Chain => _chain ??= new MemberChain(_applied);
 
-    /// <summary>Whether another has sent an authorized replacement of this replica, without vouching.</summary>
-    public bool HasHeardOfSuccessor => _chain is not null && _chain.Unfollowed().Exists(IsOfSuccessor);
+    /// <summary>Whether another has lately sent an authorized replacement of this replica, without vouching.</summary>
+    public bool HasHeardOfSuccessor(long nowMicros) =>
+        nowMicros < _rumorEndMicros && _chain is not null && _chain.Unfollowed().Exists(IsOfSuccessor);
 
     /// <summary>Restarts after the replica has applied a change, or rejected a discovered chain.</summary>
     public void Reset(ClusterConfig applied)
@@ -52,6 +57,10 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     {
         _announcer.Hear(message);
         Chain.Hear(message, isAuthentic: keys.VerifyFrom(message.Replica, message.Header, message.Mac), nowMicros);
+        if (ChangeEncoding.NumberOf(message.Change) > _applied.LastNumber)
+        {
+            _rumorEndMicros = nowMicros + RumorMicros;
+        }
         rollCall?.NoteChain(Chain.HeadNumber, nowMicros);
         if (rollCall?.MayExplainSilence(Chain.Unfollowed(), nowMicros) == true)
         {

@@ -139,8 +139,7 @@ public sealed class ViewstampedTests
     [Fact]
     public void A_replaced_replica_that_still_runs_prevents_no_cold_restart()
     {
-        using var a = new AdministeredCluster(firstVersion: ProtocolVersion.Latest,
-            adjust: config => config with { Tolerates = FaultModel.Crashes, Replicas = [.. config.Replicas.Take(3)] });
+        using AdministeredCluster a = NewAdministeredCluster();
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.FailPower(0);
         a.MemberFiles[1][1] = a.SignBasic(AdministeredCluster.Replacement(2, InMemoryCluster.NewKeyPair()));
@@ -151,6 +150,23 @@ public sealed class ViewstampedTests
         a.Boot(0);
 
         Assert.True(a.Add(timeoutMicros: 12 * Second) == 2, a.ToString());
+    }
+
+    [Fact]
+    public void A_replacement_that_was_never_executed_prevents_no_cold_restart()
+    {
+        using AdministeredCluster a = NewAdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        MemberChange change = a.SignBasic(AdministeredCluster.Replacement(2, InMemoryCluster.NewKeyPair()));
+        byte[] message = new byte[MemberMessage.MaxBytes];
+        int size = MemberMessage.Write(message, new ReplicaId(1), change.Number, change.Digest, change.Bytes.Span);
+        a.Cluster.Inject(to: 2, from: 1, message[..size]);
+        a.Pass(Second);
+        a.Cluster.Ended.Add(1);
+        a.FailPower(0);
+        a.Boot(0);
+
+        Assert.True(a.Add() == 2, a.ToString());
     }
 
     [Fact]
@@ -459,6 +475,9 @@ public sealed class ViewstampedTests
         using ISimulation simulation = SimProfiles.Create(seed, profile);
         Assert.True(simulation.Run().Operations > 0);
     }
+
+    private static AdministeredCluster NewAdministeredCluster() => new(firstVersion: ProtocolVersion.Latest,
+        adjust: config => config with { Tolerates = FaultModel.Crashes, Replicas = [.. config.Replicas.Take(3)] });
 
     private static InMemoryCluster NewCluster(int n = 3, Durability durability = Durability.Disk,
         bool readOnlyOptimization = true, bool starts = true)
