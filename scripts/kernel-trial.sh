@@ -9,17 +9,21 @@ usage() {
   cat <<'END'
 Usage: scripts/kernel-trial.sh [options] [-- FILTER...]
 
-Boots Debian 12's kernel (Linux 6.1) in QEMU and runs the tests that mount drives. The virtual machine has no network,
-and sees this machine's files read-only, so run ./test.sh once before: it installs what the tests need. On x86-64.
+Boots Debian 12's kernel (Linux 6.1) and runs the tests that mount drives. The virtual machine has no network, and sees
+this machine's files read-only, so run ./test.sh once before: it installs what the tests need. On x86-64.
+
+By default the kernel is User-Mode Linux, which has one processor and slow system calls. QEMU's emulation is slower
+still: a cluster's start times out, so only the tests of BfsTests.Mounted.InProcess pass with it.
 
   FILTER           only these tests, in the options of xunit's runner: -class NAME, -method '*PATTERN*'
                    (default: all but those of Category=Long, like ./test.sh)
-  --kernel FILE    a linux-image package (default: this machine's, which must run Debian 12; it is downloaded
-                   to ~/.cache/bfs, not installed)
-  --kvm            use KVM, which is many times faster than emulation but hangs on some virtual machines
+  --kernel FILE    a linux-image package, for QEMU (default: a package of this machine, which must run Debian 12; it is
+                   downloaded to ~/.cache/bfs, not installed)
+  --kvm            use QEMU with KVM, which is fastest but hangs on some virtual machines
+  --emulate        use QEMU without KVM
   --run COMMAND    run this in the project's directory instead of the tests
-  --cpus N         of the virtual machine (default: 2)
-  --minutes N      give up after so long (default: 120)
+  --cpus N         for QEMU (default: 2)
+  --minutes N      give up after so long (default: 480)
   --no-build       the tests have been built in Release
   --help           this text
 
@@ -34,6 +38,7 @@ download_kernel() {
   apt_offers linux-image-amd64 || true
   name=$(apt-cache depends linux-image-amd64 2>/dev/null | grep -o 'linux-image-6\.1\.[^ ]*') ||
     die "apt knows no Linux 6.1: this is not Debian 12, so name a package with --kernel"
+  [ "$machine" = qemu ] || name=user-mode-linux
   if ! compgen -G "$cache/${name}_*.deb" >/dev/null; then
     say "downloading $name"
     (cd "$cache" && apt-get download -qq -o APT::Sandbox::User=root "$name")
@@ -47,6 +52,7 @@ unpack_kernel() {
   if [ ! -e "$unpacked/complete" ]; then
     say "unpacking $(basename "$kernel")"
     dpkg-deb -x "$kernel" "$unpacked"
+    [ "$machine" = qemu ] || ln -s usr/lib/uml "$unpacked/lib"
     [ -e "$unpacked/lib" ] || ln -s usr/lib "$unpacked/lib"
     depmod -b "$unpacked" "$(ls "$unpacked/lib/modules")"
     touch "$unpacked/complete"
@@ -56,11 +62,12 @@ unpack_kernel() {
 
 # make_initrd: its init puts a writable layer over this machine's files, and runs the tests there.
 make_initrd() {
-  local root=$scratch/initrd module
+  local root=$scratch/initrd module modules=(overlay)
+  [ "$machine" != qemu ] || modules+=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4)
   mkdir -p "$root"/{bin,dev,host,disk,new,modules}
   cp "$(command -v busybox)" "$root/bin/"
-  for module in $(modprobe -d "$unpacked" -S "$release" --show-depends -a \
-    virtio_pci virtio_blk 9pnet_virtio 9p overlay crc32c_generic ext4 | awk '$1 == "insmod" && !seen[$2]++ { print $2 }'); do
+  for module in $(modprobe -d "$unpacked" -S "$release" --show-depends -a "${modules[@]}" |
+    awk '$1 == "insmod" && !seen[$2]++ { print $2 }'); do
     cp "$module" "$root/modules/"
     basename "$module" >>"$root/modules/order"
   done
@@ -71,8 +78,13 @@ set -e
 mount -t devtmpfs none /dev
 # One is for processors that this may not be.
 for module in $(cat /modules/order); do insmod "/modules/$module" 2>/dev/null || true; done
-mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
-mount -t ext4 /dev/vda /disk
+if [ -e /dev/ubda ]; then
+  mount -t hostfs -o ro none /host
+  mount -t ext4 /dev/ubda /disk
+else
+  mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
+  mount -t ext4 /dev/vda /disk
+fi
 mkdir /disk/upper /disk/work /disk/tests
 chmod 1777 /disk/tests
 mount -t overlay -o lowerdir=/host,upperdir=/disk/upper,workdir=/disk/work none /new
@@ -95,14 +107,14 @@ mount -t tmpfs none /run
 ln -s /proc/self/fd /dev/fd
 for i in stdin:0 stdout:1 stderr:2; do ln -s "fd/${i#*:}" "/dev/${i%:*}"; done
 mount --bind "$unpacked/lib/modules" /lib/modules
-modprobe -a fuse loop autofs4
+modprobe -a fuse loop autofs4 ipv6
 mount -t cgroup2 none /sys/fs/cgroup
 mount -t fusectl none /sys/fs/fuse/connections
 hostname localhost
 ip link set lo up
 cd "$BFS_ROOT"
 echo "Linux $(uname -r)"
-# Without W^X the runtime generates code several times faster under emulation.
+# Without W^X the runtime generates code several times faster here.
 export DOTNET_EnableWriteXorExecute=0
 command=(dotnet tests/BfsMountedTests/bin/Release/net10.0/BfsMountedTests.dll
   -noLogo -noColor -parallelMode none -reporter verbose -trait Category=Mounted "${filter[@]}")
@@ -117,7 +129,24 @@ END
   (cd "$root" && find . | busybox cpio -o -H newc 2>/dev/null) >"$scratch/initrd.cpio"
 }
 
-kernel="" cpus=2 minutes=120 build=1 filter=() accelerator=tcg run=""
+boot_qemu() {
+  timeout --foreground "${minutes}m" qemu-system-x86_64 -accel "$accelerator" -cpu max -smp "$cpus" -m 6G \
+    -nodefaults -display none -serial stdio -no-reboot \
+    -kernel "$unpacked/boot/vmlinuz-$release" -initrd "$scratch/initrd.cpio" \
+    -append "console=ttyS0 quiet loglevel=3 panic=-1 mitigations=off" \
+    -drive "file=$scratch/disk,format=raw,if=virtio,cache=unsafe" \
+    -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap
+}
+
+# Each system call switches between two processes of the host, which is cheapest on one processor.
+boot_user_mode() {
+  local processors
+  processors=$(taskset -c -p $$)
+  timeout --foreground "${minutes}m" taskset -c "${processors##*[ ,-]}" "$unpacked/usr/bin/linux.uml" mem=6G \
+    "initrd=$scratch/initrd.cpio" "ubda=$scratch/disk" "uml_dir=$scratch" con=null con0=null,fd:1 quiet loglevel=3
+}
+
+kernel="" cpus=2 minutes=480 build=1 filter=() machine=user_mode accelerator=tcg run=""
 while [ $# -gt 0 ]; do
   case "$1" in
     --kernel | --run | --cpus | --minutes)
@@ -126,7 +155,8 @@ while [ $# -gt 0 ]; do
       declare "${1#--}=$2"
       shift
       ;;
-    --kvm) accelerator=kvm ;;
+    --kvm) machine=qemu accelerator=kvm ;;
+    --emulate) machine=qemu ;;
     --no-build) build="" ;;
     --) filter=("${@:2}"); break ;;
     -h | --help) usage; exit 0 ;;
@@ -137,13 +167,13 @@ done
 [ ${#filter[@]} -gt 0 ] || filter=(-trait- Category=Long)
 [ "$(uname -m)" = x86_64 ] || die "the virtual machine runs this machine's programs, and is an x86-64"
 [ -z "$kernel" ] || [ -f "$kernel" ] || misused "there is no file $kernel"
+[ -z "$kernel" ] || machine=qemu
 
 PATH=$PATH:/usr/sbin:/sbin
 require_sdk
-if ! command -v qemu-system-x86_64 >/dev/null || ! command -v depmod >/dev/null ||
-  ! dpkg -s busybox-static >/dev/null 2>&1; then
-  install_packages qemu-system-x86 kmod busybox-static || die "install qemu-system-x86, kmod and busybox-static"
-fi
+need_programs depmod:kmod
+[ $machine != qemu ] || need_programs qemu-system-x86_64:qemu-system-x86
+dpkg -s busybox-static >/dev/null 2>&1 || install_packages busybox-static || die "install the package busybox-static"
 if [ -n "$build" ]; then
   say "building ..."
   output=$(run_sdk build "$BFS_ROOT/BfsFs.sln" -c Release --nologo -v quiet 2>&1) || die "$output"
@@ -161,13 +191,8 @@ make_initrd
 truncate -s 32G "$scratch/disk"
 mkfs.ext4 -q -E lazy_journal_init=1 "$scratch/disk"
 say "booting $release"
-timeout --foreground "${minutes}m" qemu-system-x86_64 -accel "$accelerator" -cpu max -smp "$cpus" -m 6G \
-  -nodefaults -display none -serial stdio -no-reboot \
-  -kernel "$unpacked/boot/vmlinuz-$release" -initrd "$scratch/initrd.cpio" \
-  -append "console=ttyS0 quiet loglevel=3 panic=-1 mitigations=off" \
-  -drive "file=$scratch/disk,format=raw,if=virtio,cache=unsafe" \
-  -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap </dev/null |
-  tee "$scratch/output" || die "QEMU failed, or had not ended after $minutes minutes"
+"boot_$machine" </dev/null | tee "$scratch/output" ||
+  die "the virtual machine failed, or had not ended after $minutes minutes"
 grep -q '^the tests ended with 0' "$scratch/output" || die "tests failed on $release"
 [ -n "$run" ] || grep -q 'Total: [1-9]' "$scratch/output" || die "no test matches the filter"
 say "the tests pass on $release"
