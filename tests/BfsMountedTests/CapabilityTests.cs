@@ -66,7 +66,7 @@ public sealed class CapabilityTests : ClusterTest
     public void The_users_of_a_container_change_an_overlay_that_root_has_mounted()
     {
         SkipWithoutOverlay();
-        Assert.Equal(Left, Work($"""
+        Assert.Equal(Left, WorkInOverlay($"""
             unshare --mount bash -eu <<'END'
             umask 022; {MakeImage}
             mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work merged
@@ -82,7 +82,7 @@ public sealed class CapabilityTests : ClusterTest
         SkipWithoutOverlay();
         Assert.SkipUnless(Cluster.Run("bash", "-c", $"{AsUser} unshare -rm true").ExitCode == 0,
             "users may not make namespaces here");
-        Assert.Equal(Left, Work($$"""
+        Assert.Equal(Left, WorkInOverlay($$"""
             mkdir own; chown 1000:1000 own; cd own
             {{AsUser}} unshare --user --mount sleep 300 & holder=$!
             trap "kill $holder" EXIT
@@ -180,9 +180,13 @@ public sealed class CapabilityTests : ClusterTest
     private static void SkipWithoutOverlay() => Assert.SkipUnless(
         File.ReadAllText("/proc/filesystems").Contains("overlay", StringComparison.Ordinal), "no overlayfs is loaded");
 
-    private string Work(string script)
+    /// <summary>An earlier kernel may lack the fix that semantics.md names, and lose files as names expire.</summary>
+    private string WorkInOverlay(string script) =>
+        Work(script, Environment.OSVersion.Version < new Version(7, 3) ? Cached : Options);
+
+    private string Work(string script, string options = Options)
     {
-        string drive = BorrowDrive(Options);
+        string drive = BorrowDrive(options);
         return Cluster.Work(drive, $"chmod 755 . ..\n{script}");
     }
 

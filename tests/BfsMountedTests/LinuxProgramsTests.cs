@@ -44,6 +44,7 @@ public sealed class LinuxProgramsTests : ClusterTest
     [Fact]
     public void The_time_at_which_a_file_was_made_stays()
     {
+        Assert.SkipUnless(Environment.OSVersion.Version >= new Version(6, 6), "FUSE has birth times from Linux 6.6 on");
         // The replicas' time, which they agree on, may be a little behind.
         string output = Work("""
             before=$(($(date +%s) - 1)); echo 1 > born; touch -d 2001-01-01 born

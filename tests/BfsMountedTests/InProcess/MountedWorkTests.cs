@@ -53,12 +53,18 @@ public sealed class MountedWorkTests : IDisposable
     [InlineData("strict", "DELETE")]
     [InlineData("", "WAL")]
     [InlineData("strict", "WAL")]
-    public void Sqlite_works(string options, string journal) => OnADrive($$"""
-        sqlite3 db 'PRAGMA journal_mode={{journal}}; CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT);' >/dev/null
-        { echo 'BEGIN;'; for i in $(seq 2000); do echo "INSERT INTO t(b) VALUES('row $i');"; done; echo 'COMMIT;'; } | sqlite3 db
-        for i in $(seq 5); do sqlite3 db "INSERT INTO t(b) VALUES('single $i'); DELETE FROM t WHERE a = $i;"; done
-        test "$(sqlite3 db 'PRAGMA integrity_check; SELECT COUNT(*) FROM t;')" = "$(printf 'ok\n2000')"
-        """, options);
+    public void Sqlite_works(string options, string journal)
+    {
+        Assert.SkipWhen((options, journal) is ("strict", "WAL") && Environment.OSVersion.Version < new Version(6, 6),
+            "strict mounts map from Linux 6.6 on");
+        OnADrive($$"""
+            sqlite3 db 'PRAGMA journal_mode={{journal}}; CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT);' >/dev/null
+            { echo 'BEGIN;'; for i in $(seq 2000); do echo "INSERT INTO t(b) VALUES('row $i');"; done
+              echo 'COMMIT;'; } | sqlite3 db
+            for i in $(seq 5); do sqlite3 db "INSERT INTO t(b) VALUES('single $i'); DELETE FROM t WHERE a = $i;"; done
+            test "$(sqlite3 db 'PRAGMA integrity_check; SELECT COUNT(*) FROM t;')" = "$(printf 'ok\n2000')"
+            """, options);
+    }
 
     [MountedTheory]
     [InlineData("")]
@@ -372,7 +378,8 @@ public sealed class MountedWorkTests : IDisposable
     public void Each_step_on_a_small_file_is_one_operation()
     {
         List<FileOp> log = _service[0].Log;
-        using MountedDrive drive = new(_service[0]);
+        // On a slow machine the kernel's caches would expire between the steps.
+        using MountedDrive drive = new(_service[0], "attr_timeout=600,entry_timeout=600");
         drive.Run("mkdir d");
         log.Clear();
         drive.Run("echo x > d/f");
@@ -380,7 +387,7 @@ public sealed class MountedWorkTests : IDisposable
         log.Clear();
         drive.Run("cat d/f");
         Assert.Equal([FileOp.Open], log.Where(o => o is not (FileOp.Lookup or FileOp.GetAttr)));
-        Assert.InRange(log.Count, 1, 4);
+        Assert.True(log.Count <= 4, string.Join(", ", log));
         log.Clear();
         drive.Run("ls d");
         Assert.Equal([FileOp.Readdir], log.Where(o => o is not (FileOp.Lookup or FileOp.GetAttr)));
