@@ -106,7 +106,22 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
         && ((op is not (FileOp.Changes or FileOp.Fenced or FileOp.SetLocks) && arguments.Handle() == file)
             // The root's handle is a common pattern of bytes, and file content may hold any.
             || (file != FileHandle.Root && op is not (FileOp.Read or FileOp.Open or FileOp.GetExtended)
-                && HasHandle(result, file, Exists)));
+                && HasHandle(result, file, Exists) && HasHandle(WithHandlesOnly(result), file, Exists)));
+
+    /// <summary>Clears the other fields of all attributes: two small numbers there look like a handle.</summary>
+    private byte[] WithHandlesOnly(ReadOnlySpan<byte> result)
+    {
+        byte[] cleared = result.ToArray();
+        for (int at = 0; at + FileAttributes.WireBytes <= result.Length; at++)
+        {
+            FileAttributes shown = new WireReader(result[at..]).Attributes();
+            if (Exists(shown.Handle) && Volume.PeekInode(shown.Handle.Inode).CtimeNanos == shown.CtimeNanos)
+            {
+                cleared.AsSpan(at, FileAttributes.WireBytes)[sizeof(ulong)..].Clear();
+            }
+        }
+        return cleared;
+    }
 
     /// <summary>Not where the bytes begin or end in the middle of another file's handle.</summary>
     internal static bool HasHandle(ReadOnlySpan<byte> result, FileHandle file, Func<FileHandle, bool> exists)
