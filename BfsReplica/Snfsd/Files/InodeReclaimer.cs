@@ -106,14 +106,15 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     }
 
     /// <summary>Frees retained files that have expired, and evicts others if space is short.</summary>
-    public void FreeExpired(long nowNanos)
+    /// <param name="chunkBlocks">What the operation needs for a chunk, which exceeds the usual margin.</param>
+    public void FreeExpired(long nowNanos, long chunkBlocks = 0)
     {
         ref readonly Superblock super = ref volume.Super;
         for (int i = 0; HasRetained; i++)
         {
             bool isShort = super.InodesFree < MinFreeInodes
                 || volume.Zones.FreeIn(Reach.Wide) + volume.Space.BlocksBeingFreed < Volume.ReservedBlocks
-                    + volume.Space.BlocksForNames + volume.Space.BlocksForSnapshots + MinFreeBlocks
+                    + volume.Space.BlocksForNames + volume.Space.BlocksForSnapshots + MinFreeBlocks + chunkBlocks
                 || volume.Space.LeftBytes < MinFreeBlocks * Volume.BlockBytes;
             bool exceedsShare = super.ClaimedBlocks > volume.Zones.Blocks / ClaimedShare
                 || super.Claimed.Inodes > super.InodeCount / ClaimedShare;

@@ -9,7 +9,8 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 /// <param name="holderBlocks">See <see cref="FileService.HolderBlocks"/>.</param>
 internal sealed class ChunkOperations(Volume volume, HandleResolver handles, SpaceCheck space, FileContent content,
-    WriteScope scope, ChunkReservations reservations, DelegationConflicts conflicts, long holderBlocks)
+    WriteScope scope, ChunkReservations reservations, DelegationConflicts conflicts, InodeReclaimer inodes,
+    long holderBlocks)
 {
     /// <summary>For an Attach besides its chunk: the reference, and a block for inline content.</summary>
     private const int BlocksBesideChunk = ChunkWindows.MaxNewBlocks + 1;
@@ -56,6 +57,7 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.EINVAL;
         }
+        inodes.FreeExpired(caller.ElapsedNanos, ChunkShape.BlocksOf(attachment.Bytes));
         Errno status = handles.ResolveToChange(handle, caller, out uint number);
         if (status == Errno.Ok)
         {

@@ -28,10 +28,12 @@ public sealed class TreeModelTests(ITestOutputHelper output)
         Assert.All(wanted, what => Assert.NotEqual(0, events[what]));
     }
 
-    [Fact]
-    public void A_short_run_with_chunks_agrees_with_copies_of_the_tree()
+    [Theory]
+    [InlineData(1)]
+    [InlineData(1232)] // An Attach needs the space of retained files.
+    public void A_short_run_with_chunks_agrees_with_copies_of_the_tree(ulong seed)
     {
-        using var driver = new TreeModelDriver(seed: 1, hasChunks: true);
+        using var driver = new TreeModelDriver(seed, hasChunks: true);
         driver.Run(Steps);
         Assert.NotEqual(0, driver.Events[TreeModel.Attached]);
     }
