@@ -102,7 +102,7 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
     /// <summary>Whether a successful operation names a file first, or has its attributes in the result.</summary>
     private bool Shows(FileOp op, WireReader arguments, ReadOnlySpan<byte> result, FileHandle file) =>
         op is not (FileOp.Delegate or FileOp.Return or FileOp.Recall or FileOp.ReclaimOrphans or FileOp.KeepOpen
-            or FileOp.Statfs or FileOp.GetQuotas or FileOp.Fsync)
+            or FileOp.Statfs or FileOp.GetQuotas or FileOp.GetSnapshots or FileOp.Fsync)
         && ((op is not (FileOp.Changes or FileOp.Fenced or FileOp.SetLocks) && arguments.Handle() == file)
             // The root's handle is a common pattern of bytes, and file content may hold any.
             || (file != FileHandle.Root && op is not (FileOp.Read or FileOp.Open or FileOp.GetExtended)

@@ -39,6 +39,7 @@ public sealed class FileServiceFuzzTests(ITestOutputHelper output)
     [Theory]
     [Trait("Category", "Long")]
     [InlineData(208, true, true)] // A silent holder sends a malformed Return.
+    [InlineData(682, false, true)] // GetSnapshots has no handle, whatever its bytes look like.
     [InlineData(1848, false, false)] // Two fields of a file's attributes equal a held file's handle.
     public void A_seed_that_has_failed_keeps_every_invariant(ulong seed, bool hasSnapshots, bool hasChunks)
     {
