@@ -57,11 +57,14 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.EINVAL;
         }
-        inodes.FreeExpired(caller.ElapsedNanos, ChunkShape.BlocksOf(attachment.Bytes));
         Errno status = handles.ResolveToChange(handle, caller, out uint number);
         if (status == Errno.Ok)
         {
             status = Check(volume.GetInode(number), attachment, caller);
+        }
+        if (status == Errno.Ok)
+        {
+            status = MakeRoom(number, ChunkShape.BlocksOf(attachment.Bytes), caller);
         }
         if (status != Errno.Ok)
         {
@@ -105,8 +108,19 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.EINVAL;
         }
-        long blocks = ChunkShape.BlocksOf(attachment.Bytes) + BlocksBesideChunk;
-        return conflicts.AreSharesScarce || !volume.References.CanAdd ? Errno.ENOSPC
-            : scope.CheckSpace(inode, blocks, blocks, caller);
+        return conflicts.AreSharesScarce || !volume.References.CanAdd ? Errno.ENOSPC : Errno.Ok;
+    }
+
+    /// <summary>Retained files may be open, so only an Attach that lacks nothing but space evicts them.</summary>
+    private Errno MakeRoom(uint number, long chunkBlocks, scoped in Caller caller)
+    {
+        long blocks = chunkBlocks + BlocksBesideChunk;
+        Inode inode = volume.GetInode(number);
+        // A retained file could evict itself.
+        if (!inode.IsRetained && scope.FitsQuotas(inode, blocks, caller))
+        {
+            inodes.FreeExpired(caller.ElapsedNanos, chunkBlocks);
+        }
+        return scope.CheckSpace(volume.GetInode(number), blocks, blocks, caller);
     }
 }
