@@ -13,8 +13,11 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     private const long RetainNanos = 30 * Timestamps.NanosPerSecond;
 
     /// <summary>With fewer free blocks or inodes, unclaimed files are evicted: more than an operation needs.</summary>
-    private const uint MinFreeBlocks = 64;
+    private const uint MinFreeBlocks = 320;
     private const uint MinFreeInodes = 4;
+
+    /// <summary>Enough for all operations but those that write up to a MiB.</summary>
+    private const uint SmallMarginBlocks = 64;
 
     /// <summary>On a full drive, claimed files may hold a quarter of the blocks and inodes.</summary>
     private const uint ClaimedShare = 4;
@@ -30,6 +33,10 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     private const int MaxReleased = 1000;
 
     private bool HasRetained => (volume.Super.Unclaimed.First | volume.Super.Claimed.First) != 0;
+
+    /// <summary>It shrinks to a quarter of a tiny drive, which would otherwise retain nothing.</summary>
+    private long MarginBlocks => volume.Has(Feature.LargeEvictionMargin)
+        ? Math.Clamp(volume.Zones.Blocks / 4, SmallMarginBlocks, MinFreeBlocks) : SmallMarginBlocks;
 
     /// <summary>
     /// A client may have files open from now on. Remembering the last two is enough to know, for any client, when the
@@ -106,16 +113,15 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     }
 
     /// <summary>Frees retained files that have expired, and evicts others if space is short.</summary>
-    /// <param name="chunkBlocks">What the operation needs for a chunk, which exceeds the usual margin.</param>
-    public void FreeExpired(long nowNanos, long chunkBlocks = 0)
+    public void FreeExpired(long nowNanos)
     {
         ref readonly Superblock super = ref volume.Super;
         for (int i = 0; HasRetained; i++)
         {
             bool isShort = super.InodesFree < MinFreeInodes
                 || volume.Zones.FreeIn(Reach.Wide) + volume.Space.BlocksBeingFreed < Volume.ReservedBlocks
-                    + volume.Space.BlocksForNames + volume.Space.BlocksForSnapshots + MinFreeBlocks + chunkBlocks
-                || volume.Space.LeftBytes < MinFreeBlocks * Volume.BlockBytes;
+                    + volume.Space.BlocksForNames + volume.Space.BlocksForSnapshots + MarginBlocks
+                || volume.Space.LeftBytes < MarginBlocks * Volume.BlockBytes;
             bool exceedsShare = super.ClaimedBlocks > volume.Zones.Blocks / ClaimedShare
                 || super.Claimed.Inodes > super.InodeCount / ClaimedShare;
             uint victim = 0;

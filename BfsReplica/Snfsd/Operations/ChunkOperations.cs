@@ -9,8 +9,7 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 /// <param name="holderBlocks">See <see cref="FileService.HolderBlocks"/>.</param>
 internal sealed class ChunkOperations(Volume volume, HandleResolver handles, SpaceCheck space, FileContent content,
-    WriteScope scope, ChunkReservations reservations, DelegationConflicts conflicts, InodeReclaimer inodes,
-    long holderBlocks)
+    WriteScope scope, ChunkReservations reservations, DelegationConflicts conflicts, long holderBlocks)
 {
     /// <summary>For an Attach besides its chunk: the reference, and a block for inline content.</summary>
     private const int BlocksBesideChunk = ChunkWindows.MaxNewBlocks + 1;
@@ -62,10 +61,6 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             status = Check(volume.GetInode(number), attachment, caller);
         }
-        if (status == Errno.Ok)
-        {
-            status = MakeRoom(number, ChunkShape.BlocksOf(attachment.Bytes), caller);
-        }
         if (status != Errno.Ok)
         {
             return status;
@@ -108,19 +103,8 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.EINVAL;
         }
-        return conflicts.AreSharesScarce || !volume.References.CanAdd ? Errno.ENOSPC : Errno.Ok;
-    }
-
-    /// <summary>Retained files may be open, so only an Attach that lacks nothing but space evicts them.</summary>
-    private Errno MakeRoom(uint number, long chunkBlocks, scoped in Caller caller)
-    {
-        long blocks = chunkBlocks + BlocksBesideChunk;
-        Inode inode = volume.GetInode(number);
-        // A retained file could evict itself.
-        if (!inode.IsRetained && scope.FitsQuotas(inode, blocks, caller))
-        {
-            inodes.FreeExpired(caller.ElapsedNanos, chunkBlocks);
-        }
-        return scope.CheckSpace(volume.GetInode(number), blocks, blocks, caller);
+        long blocks = ChunkShape.BlocksOf(attachment.Bytes) + BlocksBesideChunk;
+        return conflicts.AreSharesScarce || !volume.References.CanAdd ? Errno.ENOSPC
+            : scope.CheckSpace(inode, blocks, blocks, caller);
     }
 }

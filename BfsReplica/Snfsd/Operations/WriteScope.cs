@@ -84,11 +84,8 @@ internal sealed class WriteScope(Volume volume, SpaceCheck space, QuotaCheck quo
         {
             return Errno.ENOSPC;
         }
-        return FitsQuotas(inode, charged, caller) ? Errno.Ok : Errno.EDQUOT;
+        return quota.Allows(inode.Uid, inode.Tree, 0, charged, caller) ? Errno.Ok : Errno.EDQUOT;
     }
-
-    public bool FitsQuotas(in Inode inode, long charged, scoped in Caller caller) =>
-        quota.Allows(inode.Uid, inode.Tree, 0, charged, caller);
 
     public ref Inode Begin(uint number, out uint blocksBefore)
     {

@@ -120,6 +120,9 @@ internal enum Feature
     /// <summary>Background work frees retained files that have expired.</summary>
     BackgroundExpiry = 9,
 
+    /// <summary>Retained files are evicted early enough for an operation that writes a MiB.</summary>
+    LargeEvictionMargin = 9,
+
     /// <summary>Windows of files may be stored in chunks.</summary>
     Chunks = BfsCore.Replication.ProtocolFeatures.Chunks,
 

@@ -4,7 +4,7 @@ using BfsSim.Services;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>When chunks and snapshots evict a removed file that another client may have open.</summary>
+/// <summary>When a lack of space evicts a removed file that another client may have open.</summary>
 public sealed class RetainedSpaceTests : IDisposable
 {
     private const int Window = ChunkWire.WindowBytes;
@@ -21,30 +21,45 @@ public sealed class RetainedSpaceTests : IDisposable
 
     public void Dispose() => _drive.Dispose();
 
-    [Fact]
-    public void Only_an_Attach_that_lacks_nothing_but_space_evicts_a_retained_file()
+    [Theory]
+    [InlineData("Write", false)]
+    [InlineData("Write", true)]
+    [InlineData("Allocate", false)]
+    [InlineData("Allocate", true)]
+    [InlineData("Copy", false)]
+    [InlineData("Copy", true)]
+    [InlineData("Clone", false)]
+    [InlineData("Clone", true)]
+    [InlineData("Attach", false)]
+    [InlineData("Attach", true)]
+    public void The_largest_operations_get_the_space_of_a_retained_file(string operation, bool areDisksFull)
     {
-        FileHandle limited = Files.NewDirectory(Root, "limited");
-        Files.SetQuota(limited, null, Window / 2, 0);
-        FileHandle underQuota = Files.NewFile(limited, "f"), retained = NewRetainedFile();
+        FileHandle source = Files.NewFile(Root, "source");
+        Assert.Equal(Errno.Ok, _drive.Fill(source, Window, 1));
         ChunkAttachment chunk = Files.Reserve().Reservations()[0].At(0, Window);
-        LeaveLessThanAChunk();
-        Assert.Equal(Errno.EISDIR, Files.Attach(Root, chunk).Status);
-        Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
-        Assert.Equal(Errno.ENOSPC, Files.Attach(underQuota, chunk).Status);
-        Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
-        Assert.Equal(Errno.Ok, Files.Attach(_file, chunk).Status);
-        Assert.Equal(Errno.ESTALE, Files.GetAttr(retained).Status);
+        RetainOnAFullDrive(freeBlocks: 100, areDisksFull);
+        Reply reply = operation switch
+        {
+            "Write" => Files.Write(_file, 0, new byte[FileLimits.MaxBulkWriteBytes]),
+            "Allocate" => Files.Allocate(_file, 0, FileLimits.MaxAllocateBytes, AllocateChange.KeepSize),
+            "Copy" => Files.Copy(source, 0, _file, 0, FileLimits.MaxCopyBytes),
+            "Clone" => Files.Clone(source, 0, _file, 0, Window),
+            _ => Files.Attach(_file, chunk),
+        };
+        Assert.Equal(Errno.Ok, reply.Status);
     }
 
-    [Fact]
-    public void An_Attach_does_not_evict_its_own_file()
+    [Theory]
+    [InlineData(8, 100, false)]
+    [InlineData(8, 100, true)]
+    [InlineData(9, 340, false)]
+    [InlineData(9, 340, true)]
+    public void A_retained_file_survives_above_the_margin_of_its_version(int version, int freeBlocks, bool areDisksFull)
     {
-        FileHandle retained = NewRetainedFile();
-        ChunkAttachment chunk = Files.Reserve().Reservations()[0].At(0, Window);
-        LeaveLessThanAChunk();
-        Assert.Equal(Errno.ENOSPC, Files.Attach(retained, chunk).Status);
-        Assert.Equal(Errno.Ok, Files.Write(retained, 0, [1]).Status);
+        Files.Version = version;
+        FileHandle retained = RetainOnAFullDrive(freeBlocks, areDisksFull);
+        Assert.Equal(Errno.Ok, Files.Write(_file, 0, [1]).Status);
+        Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
     }
 
     /// <summary>A snapshot may contain its blocks, so an eviction might gain nothing.</summary>
@@ -52,8 +67,8 @@ public sealed class RetainedSpaceTests : IDisposable
     public void A_retained_file_survives_disks_that_lack_only_the_headroom_of_snapshots()
     {
         _drive.Take("s");
-        FileHandle retained = NewRetainedFile();
-        Files.SpaceLimit = Volume.Space.UsedBytes + Window;
+        FileHandle retained = Retain(NewLargeFile());
+        Files.SpaceLimit = Volume.Space.UsedBytes + (3 * Window / 2);
         Assert.Equal(Errno.ENOSPC, _drive.Fill(_file, 10_000, 1));
         Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
     }
@@ -61,18 +76,23 @@ public sealed class RetainedSpaceTests : IDisposable
     [Fact]
     public void Pages_take_the_space_of_retained_files_that_Reserve_leaves()
     {
-        FileHandle retained = NewRetainedFile();
-        Files.SpaceLimit = Volume.Space.UsedBytes + Window;
+        FileHandle retained = Retain(NewLargeFile());
+        Files.SpaceLimit = Volume.Space.UsedBytes + (3 * Window / 2);
         Assert.Equal(Errno.ENOSPC, Files.Reserve().Status);
         Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
         Assert.Equal(Errno.Ok, _drive.Fill(_file, 4 * Window, 1));
         Assert.Equal(Errno.ESTALE, Files.GetAttr(retained).Status);
     }
 
-    private FileHandle NewRetainedFile()
+    private FileHandle NewLargeFile()
     {
         FileHandle file = Files.NewFile(Root, "retained");
         Assert.Equal(Errno.Ok, _drive.Fill(file, 8 * Window, 1));
+        return file;
+    }
+
+    private FileHandle Retain(FileHandle file)
+    {
         Files.Client = 1;
         Files.KeepOpen();
         Files.Client = 0;
@@ -81,15 +101,21 @@ public sealed class RetainedSpaceTests : IDisposable
         return file;
     }
 
-    /// <summary>Fills the drive, but leaves more than the margin below which every operation evicts.</summary>
-    private void LeaveLessThanAChunk()
+    private FileHandle RetainOnAFullDrive(int freeBlocks, bool areDisksFull)
     {
+        FileHandle file = NewLargeFile();
+        if (areDisksFull)
+        {
+            Files.SpaceLimit = Volume.Space.UsedBytes + (freeBlocks * Volume.BlockBytes);
+            return Retain(file);
+        }
         FileHandle filler = Files.NewFile(Root, "filler");
-        long floor = Volume.ReservedBlocks + Volume.Space.BlocksForNames + 200;
+        long floor = Volume.ReservedBlocks + Volume.Space.BlocksForNames + freeBlocks;
         byte[] data = [.. Enumerable.Repeat((byte)1, FileLimits.MaxTransferBytes)];
         for (ulong at = 0; Volume.Zones.FreeIn(Reach.Wide) > floor; at += (ulong)data.Length)
         {
             Assert.Equal(Errno.Ok, Files.Write(filler, at, data).Status);
         }
+        return Retain(file);
     }
 }

@@ -11,7 +11,7 @@ public sealed class TreeModelTests(ITestOutputHelper output)
     public void Random_operations_agree_with_copies_of_the_tree()
     {
         var events = new Tally();
-        FuzzSeeds.Run(TestSize.Of(8, longRun: 200), seed =>
+        FuzzSeeds.Run(TestSize.Of(20, longRun: 200), seed =>
         {
             using var driver = new TreeModelDriver(seed);
             driver.Run(Steps);
@@ -30,7 +30,8 @@ public sealed class TreeModelTests(ITestOutputHelper output)
 
     [Theory]
     [InlineData(1)]
-    [InlineData(1232)] // An Attach needs the space of retained files.
+    [InlineData(609)] // A Clone needs the space of retained files.
+    [InlineData(1232)] // So does an Attach.
     public void A_short_run_with_chunks_agrees_with_copies_of_the_tree(ulong seed)
     {
         using var driver = new TreeModelDriver(seed, hasChunks: true);
