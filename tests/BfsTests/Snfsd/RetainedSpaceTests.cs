@@ -50,16 +50,20 @@ public sealed class RetainedSpaceTests : IDisposable
     }
 
     [Theory]
-    [InlineData(8, 100, false)]
-    [InlineData(8, 100, true)]
-    [InlineData(9, 340, false)]
-    [InlineData(9, 340, true)]
-    public void A_retained_file_survives_above_the_margin_of_its_version(int version, int freeBlocks, bool areDisksFull)
+    [InlineData(8, 100, false, Errno.Ok)]
+    [InlineData(8, 64, true, Errno.Ok)]
+    [InlineData(8, 63, true, Errno.ESTALE)]
+    [InlineData(9, 340, false, Errno.Ok)]
+    [InlineData(9, 319, false, Errno.ESTALE)]
+    [InlineData(9, 320, true, Errno.Ok)]
+    [InlineData(9, 319, true, Errno.ESTALE)]
+    public void A_retained_file_is_evicted_below_the_margin_of_its_version(int version, int freeBlocks,
+        bool areDisksFull, Errno expected)
     {
         Files.Version = version;
         FileHandle retained = RetainOnAFullDrive(freeBlocks, areDisksFull);
         Assert.Equal(Errno.Ok, Files.Write(_file, 0, [1]).Status);
-        Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
+        Assert.Equal(expected, Files.GetAttr(retained).Status);
     }
 
     /// <summary>A snapshot may contain its blocks, so an eviction might gain nothing.</summary>
