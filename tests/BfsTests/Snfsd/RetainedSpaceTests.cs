@@ -66,12 +66,26 @@ public sealed class RetainedSpaceTests : IDisposable
         Assert.Equal(expected, Files.GetAttr(retained).Status);
     }
 
+    [Theory]
+    [InlineData(0, Errno.Ok)]
+    [InlineData(1, Errno.ESTALE)]
+    public void The_margin_of_a_tiny_drive_is_a_quarter_of_its_blocks(int lackingBlocks, Errno expected)
+    {
+        using var tiny = new TestVolume(2 << 20, clientCount: 2);
+        FileHandle retained = Retain(tiny, tiny.NewFile(Root, "retained"));
+        Volume volume = tiny.Service.Volume;
+        long freeBlocks = (volume.Zones.Blocks / 4) - lackingBlocks;
+        tiny.SpaceLimit = volume.Space.UsedBytes + (freeBlocks * Volume.BlockBytes);
+        tiny.NewFile(Root, "f");
+        Assert.Equal(expected, tiny.GetAttr(retained).Status);
+    }
+
     /// <summary>A snapshot may contain its blocks, so an eviction might gain nothing.</summary>
     [Fact]
     public void A_retained_file_survives_disks_that_lack_only_the_headroom_of_snapshots()
     {
         _drive.Take("s");
-        FileHandle retained = Retain(NewLargeFile());
+        FileHandle retained = Retain(Files, NewLargeFile());
         Files.SpaceLimit = Volume.Space.UsedBytes + (3 * Window / 2);
         Assert.Equal(Errno.ENOSPC, _drive.Fill(_file, 10_000, 1));
         Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
@@ -80,7 +94,7 @@ public sealed class RetainedSpaceTests : IDisposable
     [Fact]
     public void Pages_take_the_space_of_retained_files_that_Reserve_leaves()
     {
-        FileHandle retained = Retain(NewLargeFile());
+        FileHandle retained = Retain(Files, NewLargeFile());
         Files.SpaceLimit = Volume.Space.UsedBytes + (3 * Window / 2);
         Assert.Equal(Errno.ENOSPC, Files.Reserve().Status);
         Assert.Equal(Errno.Ok, Files.GetAttr(retained).Status);
@@ -95,13 +109,13 @@ public sealed class RetainedSpaceTests : IDisposable
         return file;
     }
 
-    private FileHandle Retain(FileHandle file)
+    private static FileHandle Retain(TestVolume files, FileHandle file)
     {
-        Files.Client = 1;
-        Files.KeepOpen();
-        Files.Client = 0;
-        Assert.Equal(Errno.Ok, Files.Unlink(Root, "retained").Status);
-        Assert.True(Volume.PeekInode(file.Inode).IsRetained);
+        files.Client = 1;
+        files.KeepOpen();
+        files.Client = 0;
+        Assert.Equal(Errno.Ok, files.Unlink(Root, "retained").Status);
+        Assert.True(files.Service.Volume.PeekInode(file.Inode).IsRetained);
         return file;
     }
 
@@ -111,7 +125,7 @@ public sealed class RetainedSpaceTests : IDisposable
         if (areDisksFull)
         {
             Files.SpaceLimit = Volume.Space.UsedBytes + (freeBlocks * Volume.BlockBytes);
-            return Retain(file);
+            return Retain(Files, file);
         }
         FileHandle filler = Files.NewFile(Root, "filler");
         long floor = Volume.ReservedBlocks + Volume.Space.BlocksForNames + freeBlocks;
@@ -120,6 +134,6 @@ public sealed class RetainedSpaceTests : IDisposable
         {
             Assert.Equal(Errno.Ok, Files.Write(filler, at, data).Status);
         }
-        return Retain(file);
+        return Retain(Files, file);
     }
 }
