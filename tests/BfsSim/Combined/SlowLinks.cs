@@ -52,7 +52,7 @@ internal sealed class SlowLinks(World world) : ILinkModel
         bool isLarge = message.Length > Bundle.MaxMessageBytes;
         long backlog = Math.Max(_up[from].BusyUntilMicros, _down[to].BusyUntilMicros) - Now;
         if (backlog > MaxBacklogMicros || (isLarge && from < world.Config.N && IsQueueing(from, to)
-            && tag is MessageTag.Request or MessageTag.Batch or MessageTag.Relay
+            && RepairFilter.Covers(tag)
             && !path.Repairs.Admits(OutgoingPackets.NameOfLarge(message, tag), QueueMicros, Now)))
         {
             world.Tally.Add("slow links: messages dropped or held back");

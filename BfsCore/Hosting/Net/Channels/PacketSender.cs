@@ -106,7 +106,7 @@ internal sealed class PacketSender
     /// <summary>See <see cref="RepairFilter"/>. Nor do repairs pile up: they would be stale when they arrive.</summary>
     private bool IsHeldBack(ReadOnlySpan<byte> message, long nowMicros) =>
         _standing.DelayMicros(nowMicros) is > 0 and var delay && MessageHeader.TryReadTag(message, out MessageTag tag)
-        && tag is MessageTag.Request or MessageTag.Batch or MessageTag.Relay
+        && RepairFilter.Covers(tag)
         && (!_repairs.Admits(OutgoingPackets.NameOfLarge(message, tag), delay, nowMicros)
             || _waiting.BulkBytes > MaxRepairWindows * _window.Bytes);
 

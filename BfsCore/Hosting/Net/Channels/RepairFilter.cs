@@ -1,3 +1,5 @@
+using BfsCore.Messages;
+
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
@@ -16,6 +18,9 @@ internal sealed class RepairFilter
 
     private readonly Dictionary<ulong, long> _firstOfferedMicros = [];
     private long _resetMicros;
+
+    /// <summary>Whether a replica's large message with this tag is a repair.</summary>
+    public static bool Covers(MessageTag tag) => tag is MessageTag.Request or MessageTag.Batch or MessageTag.Relay;
 
     /// <param name="name">Identifies the message.</param>
     /// <param name="delayMicros">Of the standing queue on the path.</param>

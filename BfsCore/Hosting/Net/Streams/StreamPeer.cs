@@ -168,7 +168,7 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         Interlocked.Exchange(ref _offered, null)?.Dispose();
     }
 
-    /// <summary>A trial on a slow link wastes about a second of it, and bypasses <see cref="RepairFilter"/>.</summary>
+    /// <summary>A trial on a slow link wastes about a second of it.</summary>
     private bool DefersTrial(StreamConnection connection, long nowMicros)
     {
         if (connection.HasUnhandled || connection.ArrivedBytes >= TrialBytes)

@@ -145,6 +145,7 @@ internal sealed class Streams : IDisposable
         peer.OnTraffic();
         if (peer.Connection is not { } connection
             || !(isLarge ? IsData(message) : connection.HasRequests && IsOrderedRequest(message))
+            || (!connection.IsProven && IsRepairOnSlowLink(principal, message))
             || !peer.IsUsable(WaitSet.ClockMicros))
         {
             return false;
@@ -205,6 +206,10 @@ internal sealed class Streams : IDisposable
     private bool IsData(ReadOnlySpan<byte> message) => MessageHeader.TryReadTag(message, out MessageTag tag)
         && (tag is MessageTag.Request || ChunkTags.IsOfChunks(message) || (!_isClient
             && tag is MessageTag.Reply or MessageTag.Batch or MessageTag.Relay or MessageTag.Data));
+
+    /// <summary>A stream would bypass the channel's <see cref="RepairFilter"/>.</summary>
+    private bool IsRepairOnSlowLink(int principal, ReadOnlySpan<byte> message) =>
+        !_isClient && RepairFilter.Covers(MessageHeader.TagOf(message)) && _host.IsSlow(principal, WaitSet.ClockMicros);
 
     /// <summary>A client's ordered requests keep their order, so small ones follow large ones.</summary>
     private static bool IsOrderedRequest(ReadOnlySpan<byte> message) => message.Length >= Request.HeaderBytes

@@ -117,6 +117,24 @@ public sealed class StreamTests : IDisposable
         Assert.True(client.TrySend(replica, Message(Large)));
     }
 
+    [Theory]
+    [InlineData(MessageTag.Request, false)]
+    [InlineData(MessageTag.Batch, false)]
+    [InlineData(MessageTag.Relay, false)]
+    [InlineData(MessageTag.Data, true)]
+    public void Repairs_stay_in_a_slow_channel_although_the_stream_is_in_use(MessageTag tag, bool isStreamed)
+    {
+        StreamEnd receiver = End(0, At(0)), sender = End(1, At(2));
+        sender.Remote = At(0);
+        NewKey(receiver, sender, 1);
+        NewKey(sender, receiver, 2);
+        Until(() => sender.IsOpenTo(receiver));
+        Assert.True(sender.TrySend(receiver, Message(Large, tag)));
+
+        sender.IsSlow = true;
+        Assert.Equal(isStreamed, sender.TrySend(receiver, Message(Large, tag)));
+    }
+
     [Fact]
     public void A_slow_channel_defers_a_stream_for_half_a_minute_at_most()
     {
