@@ -86,7 +86,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
         }
         parts.RetainedCheckpoints.ReachIfStable(seq);
         parts.Checkpoints.CheckStable(seq);
-        if (!parts.Machine.IsWhole)
+        if (!parts.Machine.IsWhole || parts.Machine.IsInDoubt)
         {
             parts.Transfers.Consider(stuck: false);
         }

@@ -109,7 +109,9 @@ internal sealed class ReplicaComponents
         Scrubber = new(core, pages, machine, Schedule, Status);
         var installer = new StateInstaller(core.N, core.Host, core.Events, machine, pending, Proposer, Agreement,
             Durable, Sync, Recoveries, Leases, provisional, stable);
-        Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer, checkpointRule);
+        var doubt = new CheckpointDoubt(core, pages, machine, checkpointVotes, checkpointRule);
+        Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer, checkpointRule,
+            doubt);
 
         // Execution
         var complaints = new Complaints(core, pending, Proposer, Credits);
@@ -136,7 +138,7 @@ internal sealed class ReplicaComponents
             Executor, CatchUp.Claims);
         IViewStart start = Choose<IViewStart>(
             new ViewStart(core, pages, machine, retained, checkpointVotes, Sync, provisional, Transfers, CatchUp, store,
-                rollback),
+                rollback, doubt),
             new StableViewStart(id, core.Marks, core.Wal, core.Events, pages, machine, retained, durableCheckpoints,
                 Sync, Transfers, RetainedCheckpoints, rollback));
         var entry = new ViewEntry(core, machine, sets, pending, relay, Agreement, Proposer, Decided, Schedule, Sync,

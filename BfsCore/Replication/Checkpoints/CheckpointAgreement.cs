@@ -124,7 +124,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         }
         core.PeerMonitor.NoteCommitted(vote.Replica, vote.Seq);
         _auditor.OnVote(vote);
-        if (vote.Seq <= core.Marks.Stable && !machine.Diverged && certificates.CanProveLowMark)
+        if (vote.Seq <= core.Marks.Stable && !machine.Diverged && !machine.IsInDoubt && certificates.CanProveLowMark)
         {
             core.Inbox.Drop(DropReason.OutsideWaterMarks, vote.Replica);
             return false;

@@ -35,7 +35,7 @@ internal sealed class ProvisionalCheckpoint(Quorums quorums, WaterMarks marks, R
 
     public void ConfirmIfStable()
     {
-        if (mode.IsProvisional && marks.Stable >= Seq
+        if (mode.IsProvisional && marks.Stable >= Seq && !machine.IsInDoubt
             && BitOperations.PopCount(_stableAt) >= quorums.RestOfQuorum)
         {
             Set(default);

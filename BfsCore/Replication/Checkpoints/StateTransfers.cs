@@ -6,10 +6,10 @@ namespace BfsCore.Replication;
 /// <summary>Decides when a state is fetched, and when that is abandoned (§5.3.2).</summary>
 internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes,
     StateFetch fetch, ProvisionalCheckpoint provisional, Scrubber scrubber, StateInstaller installer,
-    ICheckpointRule rule)
+    ICheckpointRule rule, CheckpointDoubt doubt)
 {
     /// <summary>
-    /// Where the last new view starts. f+1 replicas named it, so it is right whatever they say later.
+    /// Where the last new view starts. f+1 replicas named it, so that view keeps it whatever they say later.
     /// </summary>
     private (SeqNum Seq, Digest Digest) _viewStart;
 
@@ -22,7 +22,8 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
     /// </summary>
     public void Consider(bool stuck)
     {
-        SeqNum beyond = stuck ? machine.LastCommitted : core.Marks.High;
+        doubt.Review();
+        SeqNum beyond = stuck || machine.IsInDoubt ? machine.LastCommitted : core.Marks.High;
         if (machine.Diverged || core.Marks.Floor > machine.LastCommitted)
         {
             beyond = new SeqNum(Math.Max(core.Marks.Low.Value - 1, 0));
@@ -64,6 +65,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
             votes.AddNamed(checkpoint, holder, digest, core.Marks.Low);
         }
         _viewStart = (checkpoint, digest);
+        doubt.NoteFetchOfStart(checkpoint);
         Consider(stuck: true);
     }
 
@@ -120,7 +122,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
         InstallIfComplete();
     }
 
-    /// <summary>The digest tree must describe the pages: rolls back, and rehashes a state in doubt (§5.3.3).</summary>
+    /// <summary>The digest tree must describe the pages: rolls back, and rehashes a diverged state (§5.3.3).</summary>
     private void Prepare()
     {
         machine.BeginReplacement();
@@ -140,6 +142,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
     {
         if (fetch.TryFinish(out StateTransferReport report))
         {
+            doubt.Judge(report.Checkpoint);
             installer.Install(report);
         }
     }

@@ -16,6 +16,10 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
         // replaced the table says nothing, and execution will check again.
         int order = machine.IsWhole
             ? machine.Replies.Compare(client, request.Slot, request.Session, request.Timestamp) : 1;
+        if (order <= 0 && machine.IsInDoubt)
+        {
+            return;
+        }
         if (order < 0)
         {
             (ulong session, ulong timestamp, Digest digest) = machine.Replies.Last(client, request.Slot);

@@ -77,10 +77,13 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     /// <summary>Whether the state is valid for some sequence number: neither being replaced nor diverged.</summary>
     public bool IsWhole => _condition == StateCondition.Whole;
 
+    /// <summary>The state is intact, but may be of a discarded history (<see cref="CheckpointDoubt"/>).</summary>
+    public bool IsInDoubt { get; set; }
+
     /// <summary>
-    /// Whether batches and reads can execute: the state is whole, and all of its member changes are known.
+    /// Whether batches and reads can execute: the state is whole and not in doubt, and its member changes are known.
     /// </summary>
-    public bool IsReady => IsWhole && members.Missing.IsZero;
+    public bool IsReady => IsWhole && !IsInDoubt && members.Missing.IsZero;
 
     /// <summary>
     /// The highest number that prepared here. It may have committed elsewhere, and clients may have read its effects.

@@ -9,7 +9,7 @@ internal sealed class Backlog(ViewState view, WaterMarks marks, ReplicaMode mode
 {
     public bool Exists =>
         mode.IsListening || machine.LastCommitted < proposer.NullRequired || pending.Any
-        || decided.Missing.Count > 0 || machine.IsTentative || !machine.IsWhole
+        || decided.Missing.Count > 0 || machine.IsTentative || !machine.IsWhole || machine.IsInDoubt
         || checkpointVotes.TryFindAhead(machine.LastCommitted, mode.Believable, out _, out _)
         || (log.Find(machine.LastCommitted.Next) is { } next
             && (next.HasPrePrepare || next.Prepares.Any || next.Commits.Any))

@@ -12,7 +12,8 @@ internal sealed class StatusSender(ReplicaCore core, StateMachine machine, Stabl
     public bool IsCatchingUp { get; private set; }
 
     /// <summary>A replica that has diverged, or cannot prove its checkpoint, wants to hear of every one.</summary>
-    public SeqNum ReportedStable => machine.Diverged || !certificates.CanProveLowMark ? default : core.Marks.Stable;
+    public SeqNum ReportedStable =>
+        machine.Diverged || machine.IsInDoubt || !certificates.CanProveLowMark ? default : core.Marks.Stable;
 
     public void NoteLearned() => IsCatchingUp = true;
 

@@ -21,7 +21,7 @@ internal interface IViewStart
 /// <summary>The start of a view whose checkpoint f+1 replicas vouch for, and that need not be stable.</summary>
 internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     CheckpointVotes checkpointVotes, LogSync sync, ProvisionalCheckpoint provisional, StateTransfers transfers,
-    CatchUp catchUp, ViewChangeStore store, HistoryRollback rollback) : IViewStart
+    CatchUp catchUp, ViewChangeStore store, HistoryRollback rollback, CheckpointDoubt doubt) : IViewStart
 {
     public void Reach(in NewView newView)
     {
@@ -44,6 +44,7 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
     {
         SeqNum start = newView.Checkpoint;
         transfers.ForgetViewStart();
+        doubt.OnViewStart(start);
         bool hasOwn = start <= machine.LastCommitted && pages.HasCheckpoint(start);
         bool isHere = hasOwn && pages.CheckpointDigest(start) == newView.CheckpointDigest;
         if (hasOwn && !isHere && start.Value > 0 && machine.IsWhole)

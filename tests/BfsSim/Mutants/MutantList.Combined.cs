@@ -133,6 +133,30 @@ public static partial class MutantList
         {
             Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
         },
+        new("doubt-view", "a view that starts before a fetched checkpoint puts it in doubt",
+            "durability.md, After a power failure", Engine("Checkpoints/CheckpointDoubt"),
+            "if (start <= core.Marks.Stable)", "if (start == core.Marks.Stable)")
+        {
+            Test = "LeftOutTransferTests.A_replica_executes_nothing_on_a_checkpoint_that_a_view_leaves_out",
+        },
+        new("doubt-transfer", "a transfer that outlasts its view ends in doubt",
+            "durability.md, After a power failure", Engine("Checkpoints/StateTransfers"),
+            "doubt.Judge(report.Checkpoint);", "doubt.Judge(default);")
+        {
+            Test = "LeftOutTransferTests.A_replica_executes_nothing_on_a_checkpoint_that_a_view_leaves_out",
+        },
+        new("doubt-replies", "a state in doubt repeats no result",
+            "durability.md, After a power failure", Engine("Clients/OrderedRequests"),
+            "order <= 0 && machine.IsInDoubt", "order < 0 && machine.IsInDoubt")
+        {
+            Test = "LeftOutTransferTests.A_replica_repeats_no_result_of_a_checkpoint_in_doubt",
+        },
+        new("doubt-ends", "2f announcements end the doubt",
+            "durability.md, After a power failure", Engine("Checkpoints/CheckpointDoubt"),
+            "others >= core.Quorums.RestOfQuorum", "others >= core.N")
+        {
+            Test = "LeftOutTransferTests.Announcements_of_two_others_end_the_doubt",
+        },
         new("missed-view", "a replica follows f+1 others that work in a later view", "agreement.md, View changes",
             Engine("ViewChange/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N")
         {
