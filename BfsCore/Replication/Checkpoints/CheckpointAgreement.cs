@@ -124,7 +124,8 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         }
         core.PeerMonitor.NoteCommitted(vote.Replica, vote.Seq);
         _auditor.OnVote(vote);
-        if (vote.Seq <= core.Marks.Stable && !machine.Diverged && !machine.IsInDoubt && certificates.CanProveLowMark)
+        bool isSettled = machine.IsInDoubt ? vote.Seq < core.Marks.Stable : vote.Seq <= core.Marks.Stable;
+        if (isSettled && !machine.Diverged && certificates.CanProveLowMark)
         {
             core.Inbox.Drop(DropReason.OutsideWaterMarks, vote.Replica);
             return false;

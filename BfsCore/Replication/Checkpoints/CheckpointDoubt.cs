@@ -20,11 +20,12 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
     public void NoteFetchOfStart(SeqNum checkpoint) =>
         _highestFetchedStart = SeqNum.Max(_highestFetchedStart, checkpoint);
 
-    public void OnViewStart(SeqNum start)
+    /// <param name="isHere">This replica has that checkpoint, with the same digest.</param>
+    public void OnViewStart(SeqNum start, bool isHere)
     {
         _doubtful = (start, _highestFetchedStart);
-        // A view that starts later confirms nothing, and its transfer may be abandoned.
-        if (start <= core.Marks.Stable)
+        // A later start that has to be fetched confirms nothing, and its transfer may be abandoned.
+        if (isHere || start <= core.Marks.Stable)
         {
             Judge(core.Marks.Stable);
         }
@@ -56,6 +57,8 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
         }
         else if (rule.TryFindTarget(stable - 1, out SeqNum seq, out Digest digest) && seq == stable && digest != own)
         {
+            // The replacement has the same number, but is of the new history.
+            (_doubtful, _highestFetchedStart) = (default, default);
             machine.MarkDiverged();
             core.Events.StateDiverged(stable);
         }

@@ -49,7 +49,7 @@ internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMa
     public bool Tick()
     {
         bool blank = mode.IsBlank;
-        if (machine.LastCommitted != _lastProgress.Committed || !machine.IsReady || (blank && _ahead != 0))
+        if (machine.LastCommitted != _lastProgress.Committed || !machine.IsComplete || (blank && _ahead != 0))
         {
             _lastProgress = (machine.LastCommitted, clock.Micros);
             return false;

@@ -80,10 +80,11 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     /// <summary>The state is intact, but may be of a discarded history (<see cref="CheckpointDoubt"/>).</summary>
     public bool IsInDoubt { get; set; }
 
-    /// <summary>
-    /// Whether batches and reads can execute: the state is whole and not in doubt, and its member changes are known.
-    /// </summary>
-    public bool IsReady => IsWhole && !IsInDoubt && members.Missing.IsZero;
+    /// <summary>The state is whole, and all of its member changes are known.</summary>
+    public bool IsComplete => IsWhole && members.Missing.IsZero;
+
+    /// <summary>Whether batches and reads can execute.</summary>
+    public bool IsReady => IsComplete && !IsInDoubt;
 
     /// <summary>
     /// The highest number that prepared here. It may have committed elsewhere, and clients may have read its effects.

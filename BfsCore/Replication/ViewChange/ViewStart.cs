@@ -44,9 +44,9 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
     {
         SeqNum start = newView.Checkpoint;
         transfers.ForgetViewStart();
-        doubt.OnViewStart(start);
         bool hasOwn = start <= machine.LastCommitted && pages.HasCheckpoint(start);
         bool isHere = hasOwn && pages.CheckpointDigest(start) == newView.CheckpointDigest;
+        doubt.OnViewStart(start, isHere);
         if (hasOwn && !isHere && start.Value > 0 && machine.IsWhole)
         {
             // This replica has missed a cold restart, and has caught up on top of batches that were rolled back.

@@ -135,7 +135,7 @@ public static partial class MutantList
         },
         new("doubt-view", "a view that starts before a fetched checkpoint puts it in doubt",
             "durability.md, After a power failure", Engine("Checkpoints/CheckpointDoubt"),
-            "if (start <= core.Marks.Stable)", "if (start == core.Marks.Stable)")
+            "|| start <= core.Marks.Stable", "|| start == core.Marks.Stable")
         {
             Test = "LeftOutTransferTests.A_replica_executes_nothing_on_a_checkpoint_that_a_view_leaves_out",
         },

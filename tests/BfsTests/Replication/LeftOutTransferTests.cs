@@ -60,6 +60,22 @@ public sealed class LeftOutTransferTests
         Assert.Equal(0, replies);
     }
 
+    [Fact]
+    public void The_replacement_of_a_contradicted_checkpoint_is_not_in_doubt()
+    {
+        using var a = new AdministeredCluster(Period);
+        BeginTransfer(a, losesPower: false);
+        EnterEarlierView(a);
+        Replica fetcher = a.Replicas[3];
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Fetch);
+        Until(a, () => fetcher.Diverged);
+
+        a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint) || fetcher.Diverged;
+        Until(a, () => !fetcher.Diverged);
+        Assert.Equal(Period, fetcher.StableCheckpoint.Value);
+        Assert.True(fetcher.LastExecuted.Value > Period, a.ToString());
+    }
+
     /// <summary>The receipts of replica 1 make the view choose the same batches again.</summary>
     [Fact]
     public void Announcements_of_two_others_end_the_doubt()
