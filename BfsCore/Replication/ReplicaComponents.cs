@@ -162,11 +162,11 @@ internal sealed class ReplicaComponents
 
         // Restart
         Rotation = new(core, pages, machine, Members, oldBatches, retained, certificates, batches, reproposals, Mark,
-            Sync, OwnViewChange, entry);
+            Sync, OwnViewChange, entry, doubt);
         var votes = new VoteReplay(core, machine, sets, oldBatches, certificates, batches, Proposer, reproposals, store,
             history, ViewExit, commitRule);
         Replay = new(core, pages, machine, retained, certificates, Decided, Mark, MemberChanges, stable, Executor,
-            CatchUp, votes);
+            CatchUp, votes, doubt);
 
         // Retransmission
         var bulk = new BulkRetransmissions(core.N, config, core.Clock, core.View);

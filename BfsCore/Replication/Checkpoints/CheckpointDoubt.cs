@@ -17,17 +17,32 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
     /// <summary>The checkpoints that the last view may have left out.</summary>
     private (SeqNum Above, SeqNum Through) _doubtful;
 
-    public void NoteFetchOfStart(SeqNum checkpoint) =>
-        _highestFetchedStart = SeqNum.Max(_highestFetchedStart, checkpoint);
+    /// <summary>The checkpoint in doubt according to the replayed log.</summary>
+    private (SeqNum Seq, Digest Digest) _replayed;
+
+    public void NoteFetchOfStart(SeqNum checkpoint)
+    {
+        if (checkpoint > _highestFetchedStart)
+        {
+            _highestFetchedStart = checkpoint;
+            Mark(VoteRecordKind.FetchedStart, checkpoint);
+        }
+    }
 
     /// <param name="isHere">This replica has that checkpoint, with the same digest.</param>
     public void OnViewStart(SeqNum start, bool isHere)
     {
+        bool wasInDoubt = machine.IsInDoubt;
         _doubtful = (start, _highestFetchedStart);
         // A later start that has to be fetched confirms nothing, and its transfer may be abandoned.
         if (isHere || start <= core.Marks.Stable)
         {
             Judge(core.Marks.Stable);
+        }
+        // A contradicted state stays in doubt in the log, because a restart forgets that it has diverged.
+        if (wasInDoubt && !machine.IsInDoubt && isHere && machine.IsWhole)
+        {
+            Mark(VoteRecordKind.InDoubt, default);
         }
     }
 
@@ -38,6 +53,7 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
         if (machine.IsInDoubt)
         {
             votes.KeepOnly(core.Id);
+            LogDoubt(checkpoint);
         }
     }
 
@@ -54,6 +70,7 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
         if (others >= core.Quorums.RestOfQuorum)
         {
             machine.IsInDoubt = false;
+            Mark(VoteRecordKind.InDoubt, default);
         }
         else if (rule.TryFindTarget(stable - 1, out SeqNum seq, out Digest digest) && seq == stable && digest != own)
         {
@@ -61,6 +78,50 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
             (_doubtful, _highestFetchedStart) = (default, default);
             machine.MarkDiverged();
             core.Events.StateDiverged(stable);
+        }
+    }
+
+    /// <summary>For a new generation of the log.</summary>
+    public void Log()
+    {
+        if (_highestFetchedStart.Value > 0 && _highestFetchedStart >= core.Marks.Stable)
+        {
+            Mark(VoteRecordKind.FetchedStart, _highestFetchedStart);
+        }
+        if (machine.IsInDoubt)
+        {
+            LogDoubt(core.Marks.Stable);
+        }
+    }
+
+    public void Replay(in VoteRecord record) => _replayed = (record.Seq, record.Digest);
+
+    /// <summary>The digest decides, because the image may be from before or after the state's replacement.</summary>
+    public void EndReplay()
+    {
+        SeqNum stable = core.Marks.Stable;
+        if (stable.Value > 0 && machine.IsWhole && _replayed.Seq == stable
+            && _replayed.Digest == pages.CheckpointDigest(stable))
+        {
+            NoteFetchOfStart(stable);
+            machine.IsInDoubt = true;
+        }
+    }
+
+    private void LogDoubt(SeqNum checkpoint)
+    {
+        if (pages.HasCheckpoint(checkpoint))
+        {
+            Mark(VoteRecordKind.InDoubt, checkpoint, pages.CheckpointDigest(checkpoint));
+        }
+    }
+
+    /// <summary>Before version 9, a release that does not know these records may still read the log.</summary>
+    private void Mark(VoteRecordKind kind, SeqNum seq, in Digest digest = default)
+    {
+        if (core.ReceiptEra.HasBegun && !rule.FetchesAreFinal)
+        {
+            core.Wal.Mark(kind, seq, digest);
         }
     }
 }

@@ -86,6 +86,12 @@ internal enum VoteRecordKind : byte
 
     /// <summary>Version 9 was in force after this number.</summary>
     ReceiptEra = 23,
+
+    /// <summary>The replica has begun to fetch this checkpoint as the start of a view.</summary>
+    FetchedStart = 24,
+
+    /// <summary>The checkpoint with this digest is in doubt. Zero says that it has been confirmed.</summary>
+    InDoubt = 25,
 }
 
 /// <summary>
@@ -123,7 +129,7 @@ internal readonly ref struct VoteRecord
     {
         parsed = new VoteRecord(record);
         return record.Length >= HeaderBytes
-            && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.ReceiptEra
+            && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.InDoubt
             && parsed.Seq.Value is >= 0 and <= Limits.MaxNumber && parsed.View.Value is >= 0 and <= Limits.MaxNumber;
     }
 

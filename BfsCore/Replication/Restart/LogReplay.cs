@@ -10,7 +10,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     StableCertificates certificates, DecidedBatches decided, DurabilityMark mark, MemberOperation members,
-    StableCheckpoints stable, BatchExecutor executor, CatchUp catchUp, VoteReplay votes)
+    StableCheckpoints stable, BatchExecutor executor, CatchUp catchUp, VoteReplay votes, CheckpointDoubt doubt)
 {
     /// <summary>Committed batches that have been read and not executed yet.</summary>
     private readonly RetainedBatches _committed = new();
@@ -58,6 +58,11 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
         // The log may have lost the record that lowered the mark, and earlier builds wrote none.
         SeqNum known = SeqNum.Max(retained.Last, SeqNum.Max(machine.LastCommitted, core.Marks.Low));
         mark.Restore(SeqNum.Min(mark.Seq, known), mark.View);
+        // A doubt would block retained batches, which may be the last copy. The next view judges the state again.
+        if (retained.Last <= machine.LastCommitted)
+        {
+            doubt.EndReplay();
+        }
         votes.FillMessageLog();
         while (executor.TryAdvance())
         {
@@ -162,6 +167,12 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
             case VoteRecordKind.Voting or VoteRecordKind.ColdRestart:
                 core.Mode.ResumeVoting();
                 core.Mode.Enter(record.Kind == VoteRecordKind.Voting ? ColdRestart.None : ColdRestart.AwaitingCommit);
+                break;
+            case VoteRecordKind.FetchedStart:
+                doubt.NoteFetchOfStart(record.Seq);
+                break;
+            case VoteRecordKind.InDoubt:
+                doubt.Replay(record);
                 break;
             default:
                 BfsAssert.That(record.Kind == VoteRecordKind.Provisional);

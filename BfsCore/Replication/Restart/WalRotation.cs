@@ -9,7 +9,8 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachine machine, Members members,
     OldBatches oldBatches, RetainedBatches retained, StableCertificates certificates, BatchReader batches,
-    Reproposals reproposals, DurabilityMark mark, LogSync sync, OwnViewChange ownViewChange, ViewEntry viewEntry)
+    Reproposals reproposals, DurabilityMark mark, LogSync sync, OwnViewChange ownViewChange, ViewEntry viewEntry,
+    CheckpointDoubt doubt)
 {
     /// <summary>The checkpoint that the newest generation begins with.</summary>
     private SeqNum _base;
@@ -77,6 +78,7 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
             core.Wal.Mark(VoteRecordKind.Provisional, core.Mode.Provisional);
         }
         core.ReceiptEra.Log();
+        doubt.Log();
         if (mark.Seq.Value > 0)
         {
             mark.Log();

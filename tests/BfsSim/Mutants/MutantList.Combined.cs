@@ -151,6 +151,24 @@ public static partial class MutantList
         {
             Test = "LeftOutTransferTests.A_replica_repeats_no_result_of_a_checkpoint_in_doubt",
         },
+        new("doubt-restart", "the doubt survives a restart",
+            "durability.md, After a power failure", Engine("Restart/LogReplay"),
+            "doubt.EndReplay();", "")
+        {
+            Test = "LeftOutTransferTests.The_doubt_survives_a_restart",
+        },
+        new("doubt-fetch-logged", "a restarted replica knows which start it has fetched",
+            "durability.md, After a power failure", Engine("Restart/LogReplay"),
+            "doubt.NoteFetchOfStart(record.Seq);", "")
+        {
+            Test = "LeftOutTransferTests.A_restart_before_the_next_view_does_not_prevent_the_doubt",
+        },
+        new("doubt-contradicted", "the log takes no contradiction for a confirmation",
+            "durability.md, After a power failure", Engine("Checkpoints/CheckpointDoubt"),
+            " && isHere && machine.IsWhole", "")
+        {
+            Test = "LeftOutTransferTests.A_checkpoint_that_a_view_contradicts_is_in_doubt_after_a_restart",
+        },
         new("doubt-ends", "2f announcements end the doubt",
             "durability.md, After a power failure", Engine("Checkpoints/CheckpointDoubt"),
             "others >= core.Quorums.RestOfQuorum", "others >= core.N")

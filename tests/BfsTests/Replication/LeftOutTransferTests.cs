@@ -25,22 +25,82 @@ public sealed class LeftOutTransferTests
         using var a = new AdministeredCluster(Period, speaks: version);
         BeginTransfer(a, losesPower);
         EnterEarlierView(a);
-        Assert.Equal(1, a.CounterAt(2));
-        Assert.NotEqual(1, a.CounterAt(3));
+        AssertWaitsForNewHistory(a);
+    }
 
-        // Reads leave the counter below that of the discarded history.
-        a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint);
-        while (a.Replicas[0].LastCommitted.Value <= Period)
+    [Theory]
+    [InlineData(true, true)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(false, false)]
+    public void The_doubt_survives_a_restart(bool losesPower, bool rotatesLog)
+    {
+        using var a = new AdministeredCluster(Period);
+        BeginTransfer(a, losesPower);
+        EnterEarlierView(a);
+        RestartFetcher(a, rotatesLog);
+        AssertWaitsForNewHistory(a);
+    }
+
+    [Fact]
+    public void A_restart_before_the_next_view_does_not_prevent_the_doubt()
+    {
+        using var a = new AdministeredCluster(Period);
+        BeginTransfer(a, losesPower: true);
+        EnterEarlierView(a, afterTransfer: () => RestartFetcher(a, rotatesLog: true));
+        AssertWaitsForNewHistory(a);
+    }
+
+    [Fact]
+    public void A_checkpoint_that_a_view_contradicts_is_in_doubt_after_a_restart()
+    {
+        using var a = new AdministeredCluster(Period);
+        BeginTransfer(a, losesPower: true);
+        EnterEarlierView(a);
+        a.Cluster.Filter = (to, from, m) => (to != 3 && from != 3) || !IsCatchUp(m);
+        while (a.Replicas[0].StableCheckpoint.Value < Period)
         {
-            Assert.True(a.Read(client: 1) == 1, a.ToString());
+            Assert.Equal(1, a.Read(client: 1));
         }
-        a.Pass(Second / 10);
-        Assert.Equal(Period, a.Replicas[3].LastExecuted.Value);
+        a.Replicas.ForEach(replica => replica.LeaveView());
+        Until(a, () => a.Replicas[3].Diverged);
 
-        a.Cluster.Filter = (_, _, _) => true;
-        a.Cluster.Ended.Add(1);
-        Assert.True(a.Add(client: 1) == 2, a.ToString());
-        Assert.Equal(2, a.CounterAt(3));
+        a.Cluster.Observer.Forget();
+        RestartFetcher(a, rotatesLog: false);
+        Assert.Equal(1, a.Read(client: 1));
+        a.Pass(Second);
+        Assert.Equal(Period, a.Replicas[3].LastExecuted.Value);
+    }
+
+    [Fact]
+    public void A_confirmed_checkpoint_is_not_in_doubt_after_a_restart()
+    {
+        using var a = new AdministeredCluster(Period);
+        BeginTransfer(a, losesPower: false);
+        EnterEarlierView(a, keepsBatches: true);
+        a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Fetch)
+            && !(m.Is(MessageTag.Checkpoint) && BitConverter.ToInt64(m, 8) > Period);
+        long? counter = a.Add(client: 1);
+        Until(a, () => a.CounterAt(3) == counter);
+
+        a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint);
+        a.Restart(3);
+        Assert.Equal(counter + 1, a.Add(client: 1));
+        Until(a, () => a.CounterAt(3) == counter + 1);
+    }
+
+    [Theory]
+    [InlineData(8, false)]
+    [InlineData(9, true)]
+    public void The_doubt_is_logged_only_once_no_downgrade_is_possible(int version, bool isLogged)
+    {
+        using var a = new AdministeredCluster(Period, speaks: version);
+        BeginTransfer(a, losesPower: true);
+        EnterEarlierView(a);
+        List<VoteRecordKind> kinds = [];
+        a.Cluster.Logs[3].Read(record => kinds.Add((VoteRecordKind)record[0]));
+        Assert.Equal(isLogged, kinds.Contains(VoteRecordKind.FetchedStart));
+        Assert.Equal(isLogged, kinds.Contains(VoteRecordKind.InDoubt));
     }
 
     [Fact]
@@ -120,7 +180,7 @@ public sealed class LeftOutTransferTests
         return request;
     }
 
-    private static void EnterEarlierView(AdministeredCluster a, bool keepsBatches = false)
+    private static void EnterEarlierView(AdministeredCluster a, bool keepsBatches = false, Action? afterTransfer = null)
     {
         Replica fetcher = a.Replicas[3];
         View first = fetcher.View;
@@ -137,8 +197,40 @@ public sealed class LeftOutTransferTests
         Until(a, () => fetcher.StateIsWhole);
         a.Cluster.Observer.Forget();
         Assert.Equal(Period, fetcher.StableCheckpoint.Value);
+        afterTransfer?.Invoke();
         a.Cluster.Filter = (_, _, m) => !IsCatchUp(m);
         Until(a, () => a.Replicas.TrueForAll(replica => replica.ViewActive && replica.View > first));
+    }
+
+    private static void RestartFetcher(AdministeredCluster a, bool rotatesLog)
+    {
+        if (rotatesLog)
+        {
+            a.SaveImage(3);
+        }
+        a.Restart(3);
+        // The start reports the checkpoint of the discarded history again.
+        a.Cluster.Observer.Forget();
+    }
+
+    private static void AssertWaitsForNewHistory(AdministeredCluster a)
+    {
+        Until(a, () => a.CounterAt(2) == 1);
+        Assert.NotEqual(1, a.CounterAt(3));
+
+        // Reads leave the counter below that of the discarded history.
+        a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint);
+        while (a.Replicas[0].LastCommitted.Value <= Period)
+        {
+            Assert.True(a.Read(client: 1) == 1, a.ToString());
+        }
+        a.Pass(Second);
+        Assert.Equal(Period, a.Replicas[3].LastExecuted.Value);
+
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Cluster.Ended.Add(1);
+        Assert.True(a.Add(client: 1) == 2, a.ToString());
+        Assert.Equal(2, a.CounterAt(3));
     }
 
     private static bool IsCatchUp(byte[] message) =>
