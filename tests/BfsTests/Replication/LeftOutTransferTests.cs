@@ -42,6 +42,26 @@ public sealed class LeftOutTransferTests
         AssertWaitsForNewHistory(a);
     }
 
+    [Theory]
+    [InlineData(true, true)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(false, false)]
+    public void The_doubt_survives_a_power_failure(bool losesPower, bool rotatesLog)
+    {
+        using var a = new AdministeredCluster(Period);
+        BeginTransfer(a, losesPower);
+        EnterEarlierView(a);
+        if (rotatesLog)
+        {
+            a.SaveImage(3);
+        }
+        a.FailPower(3);
+        a.Boot(3);
+        a.Cluster.Observer.Forget();
+        AssertWaitsForNewHistory(a);
+    }
+
     [Fact]
     public void A_restart_before_the_next_view_does_not_prevent_the_doubt()
     {
