@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
@@ -98,6 +99,9 @@ public sealed class LeftOutTransferTests
         using var a = new AdministeredCluster(Period);
         BeginTransfer(a, losesPower: false);
         EnterEarlierView(a, keepsBatches: true);
+        Assert.True(PartsOf(a.Replicas[3]).Machine.IsInDoubt);
+        // Without an image, the restarted replica would fetch the checkpoint again.
+        a.SaveImage(3);
         a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Fetch)
             && !(m.Is(MessageTag.Checkpoint) && BitConverter.ToInt64(m, 8) > Period);
         long? counter = a.Add(client: 1);
@@ -105,6 +109,8 @@ public sealed class LeftOutTransferTests
 
         a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint);
         a.Restart(3);
+        // Progress alone proves nothing, because the next view or checkpoint ends a doubt too.
+        Assert.False(PartsOf(a.Replicas[3]).Machine.IsInDoubt);
         Assert.Equal(counter + 1, a.Add(client: 1));
         Until(a, () => a.CounterAt(3) == counter + 1);
     }
@@ -252,6 +258,9 @@ public sealed class LeftOutTransferTests
         Assert.True(a.Add(client: 1) == 2, a.ToString());
         Assert.Equal(2, a.CounterAt(3));
     }
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_parts")]
+    private static extern ref ReplicaComponents PartsOf(Replica replica);
 
     private static bool IsCatchUp(byte[] message) =>
         message.Tag() is MessageTag.Checkpoint or MessageTag.Fetch or MessageTag.Committed;
