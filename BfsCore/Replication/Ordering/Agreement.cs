@@ -233,7 +233,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
                 && Request.TryParse(prePrepare.Payload.Slice(reader.InlineOffset, reader.InlineBytes), core.Format,
                     out Request request))
             {
-                item.Authentic = authenticator.IsAuthenticInBatch(request, item.ClientIndex) && request.DigestIsRight();
+                // The digest comes first: without it, the copy may name any client, also an unknown one.
+                item.Authentic = request.DigestIsRight() && authenticator.IsAuthenticInBatch(request, item.ClientIndex);
             }
         }
         PrepareIfAuthentic(entry);
