@@ -1,4 +1,5 @@
 using BfsCore.Hosting.Net;
+using BfsCore.Messages;
 
 namespace BfsTests.Hosting;
 
@@ -30,6 +31,36 @@ public sealed class PacketSenderTests
         Acknowledge(upTo: _sender.Next - 1, afterMicros: 500);
         _sender.Add(new byte[64], _nowMicros);
         Assert.True(_sender.TryTake(_nowMicros, out _));
+    }
+
+    /// <summary>Urgent messages pass the lost packets, and then join them.</summary>
+    [Fact]
+    public void A_peer_that_reports_all_data_as_lost_does_not_fill_the_memory()
+    {
+        byte[] message = new byte[1_100];
+        MessageHeader.Write(message, MessageTag.Reply, 0, message.Length);
+        for (int round = 0; round < 3_000; round++)
+        {
+            _nowMicros += 100_000;
+            _sender.OnReceiveWindow(127 + (round % 2));
+            for (int i = 0; i < 8; i++)
+            {
+                BitConverter.TryWriteBytes(message.AsSpan(8), (round * 8) + i);
+                _sender.Add(message, _nowMicros);
+            }
+            while (_sender.TryTake(_nowMicros, out PacketBody body))
+            {
+                _sender.Send(body, _nowMicros);
+            }
+            for (int i = 0; i < 3; i++)
+            {
+                _received.Add(_sender.SendUntracked());
+            }
+            Acknowledge(_received.Latest, afterMicros: 0);
+        }
+
+        _sender.Clear();
+        Assert.InRange(_spare.Count, 1, 10_000);
     }
 
     private long Send()

@@ -72,7 +72,9 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
         {
             name = Hash(0, message);
         }
+        // Urgent packets pass the retransmissions, so a peer that reports them all as lost could pile them up there.
         if (queue.Count * (long)PathMtu.BaseBytes > (urgent ? MaxUrgentBytes : MaxBulkBytes)
+            || _retransmissions.Count * (long)PathMtu.BaseBytes > MaxBulkBytes
             || (name != 0 && _named.ContainsKey(name)))
         {
             return;
