@@ -28,6 +28,24 @@ public sealed class ReturningClientTests : IMessageHandler
         }
     }
 
+    /// <summary>A flood from other IPv6 addresses can evict the source of a NEW-KEY before it is handled.</summary>
+    [Fact]
+    public void A_key_from_a_forgotten_address_is_used_once_the_client_s_address_is_known()
+    {
+        using var peers = new LoopbackPeers();
+        UdpTransport replica = peers.Open(0);
+        ClientId id = peers.Config.Clients[0].Id;
+        using var client = UdpTransport.ForClient(peers.Config);
+        client.UseSecret(id.Value, 0, chosenHere: true, counter: 1, new byte[16]);
+
+        replica.BindClient(id, new SourceAddress((1UL << 63) | 1));
+        replica.UseSecret(0, id.Value, chosenHere: false, counter: 1, new byte[16]);
+
+        Assert.True(Arrives(client, replica, MessageTag.NewKey));
+        replica.BindClient(id, _source);
+        Assert.True(Arrives(client, replica, MessageTag.Request));
+    }
+
     void IMessageHandler.Receive(ReadOnlySpan<byte> message, SourceAddress source) =>
         (_last, _source) = ((MessageTag)message[0], source);
 

@@ -130,10 +130,15 @@ internal sealed class Channels : IDisposable
         _present = [.. _peers.OfType<Peer>()];
     }
 
-    /// <summary>After <see cref="Bind"/>; as <see cref="INetwork.UseSecret"/>.</summary>
+    /// <summary>As <see cref="INetwork.UseSecret"/>.</summary>
     public void UseSecret(int self, int principal, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret)
     {
         int place = _config.PlaceOf(principal);
+        if (_peers[place] is null)
+        {
+            // The address book has evicted the source of the NEW-KEY. The client confirms its address later.
+            Bind(self, principal, address: null, source: default);
+        }
         if (IsClient(principal) && _peers[place] is { } former && former.Mark != ClientCounters.MarkOf(counter))
         {
             // The place has a new holder. The former one's key must not draw the channel to its address.
