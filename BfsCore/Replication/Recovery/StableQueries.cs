@@ -118,7 +118,7 @@ internal sealed class StableQueries(ReplicaCore core, StateMachine machine, View
     /// <returns>All answers so far; null if the message was dropped.</returns>
     public StableEstimate? OnReply(ReadOnlySpan<byte> message)
     {
-        if (!ReplyStable.TryParse(message, core.N, out ReplyStable reply))
+        if (!ReplyStable.TryParse(message, core.N, out ReplyStable reply) || !core.Marks.IsCheckpoint(reply.Checkpoint))
         {
             core.Inbox.Drop(DropReason.Malformed);
             return null;

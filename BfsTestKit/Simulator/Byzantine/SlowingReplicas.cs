@@ -51,7 +51,8 @@ internal sealed class SlowPrimary(FaultyReplica self) : ISendStrategy
 /// </summary>
 internal sealed class FarSeer(FaultyReplica self) : ISendStrategy
 {
-    private readonly long _far = self.Random.Choose(1L << 40, 100_000L);
+    private readonly long _far =
+        self.Random.Choose(1L << 40, 100_000L) / self.Config.CheckpointPeriod * self.Config.CheckpointPeriod;
     private readonly bool _claimsPrepared = self.Random.PerMille(500);
     private readonly bool _claimsSilence = self.Random.PerMille(300);
 

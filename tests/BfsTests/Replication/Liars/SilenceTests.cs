@@ -73,6 +73,26 @@ public sealed class SilenceTests
         Assert.Contains(tag, cluster.Results[0].Completed.Keys);
     }
 
+    /// <summary>Such a number would become the recovery's bound, at which no checkpoint can be stable.</summary>
+    [Fact]
+    public void A_number_between_two_checkpoints_that_one_liar_names_stalls_no_recovery()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        cluster.Filter = (to, from, message) =>
+        {
+            if (from == 0 && IsAnswer(to, message))
+            {
+                Change(cluster, message, liar: 0, checkpoint: 17, prepared: 20, silent: false);
+            }
+            return true;
+        };
+        cluster.Restart(Forgetful, recover: true);
+        cluster.Pass(10_000_000);
+
+        RecoveryReport report = cluster.Replicas[Forgetful].Recovery;
+        Assert.Equal((RecoveryPhase.Recovered, 32), (report.Phase, report.Bound.Value));
+    }
+
     /// <summary>
     /// Replicas that have not executed the replacement may count the predecessor's votes up to #48. The answers name an
     /// earlier checkpoint, which by itself would let the successor vote after #32.
