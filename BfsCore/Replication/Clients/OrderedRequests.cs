@@ -64,7 +64,7 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
             if (waiting.Digest == request.Digest)
             {
                 if (!core.View.IsPrimary && waiting.Signed && request.Signed
-                    && !waiting.Message.EndsWith(request.Signature))
+                    && !(waiting.Message.StartsWith(request.Header) && waiting.Message.EndsWith(request.Signature)))
                 {
                     // MACs do not cover the signature, so a primary could replace it, and thereby stop the timer.
                     _ = authenticator.IsProven(waiting);

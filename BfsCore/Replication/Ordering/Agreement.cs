@@ -221,7 +221,10 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         }
     }
 
-    /// <summary>The same batch again, perhaps with right MACs. The primary is not about to replace it.</summary>
+    /// <summary>
+    /// The same batch again, perhaps with right MACs, or with requests that a changed copy hid. The primary is not
+    /// about to replace it.
+    /// </summary>
     private void Reauthenticate(LogEntry entry, in PrePrepare prePrepare)
     {
         entry.EndDispute();
@@ -229,12 +232,20 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         for (int i = 0; i < entry.ItemCount && reader.Next(); i++)
         {
             ref BatchItem item = ref entry.Items[i];
-            if (!item.Authentic && reader.InlineBytes > 0 && reader.Digest == item.Digest
-                && Request.TryParse(prePrepare.Payload.Slice(reader.InlineOffset, reader.InlineBytes), core.Format,
-                    out Request request))
+            // No digest covers the client that the first copy named, so its key must not authenticate this one.
+            int requester = core.Config.RequesterIndex(reader.Client, reader.Slot);
+            if (item.Authentic || reader.Digest != item.Digest || requester < 0)
             {
-                // The digest comes first: without it, the copy may name any client, also an unknown one.
-                item.Authentic = request.DigestIsRight() && authenticator.IsAuthenticInBatch(request, item.ClientIndex);
+                continue;
+            }
+            if (reader.InlineBytes > 0)
+            {
+                SupplyInline(entry, prePrepare.Payload.Slice(reader.InlineOffset, reader.InlineBytes), requester);
+            }
+            else if (!item.Present)
+            {
+                (item.ClientIndex, item.Slot) = (requester, reader.Slot);
+                batches.FindBody(entry, ref item);
             }
         }
         PrepareIfAuthentic(entry);
@@ -285,6 +296,15 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         awaitingKeys.AddFrom(entry);
         PrepareIfAuthentic(entry);
         bodies.Watch(entry);
+    }
+
+    private void SupplyInline(LogEntry entry, ReadOnlySpan<byte> message, int requester)
+    {
+        Request request = Request.Parse(message, core.Format);
+        if (request.DigestIsRight())
+        {
+            _ = TrySupply(entry, request, requester, authenticator.IsAuthenticInBatch(request, requester));
+        }
     }
 
     private bool TrySupply(LogEntry entry, in Request request, int requester, bool authentic)

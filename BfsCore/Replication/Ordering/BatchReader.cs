@@ -80,6 +80,17 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
         }
     }
 
+    /// <summary>Takes a separate request from the slot that the item names, if it waits there.</summary>
+    public void FindBody(LogEntry entry, ref BatchItem item)
+    {
+        if (pending.At(item.ClientIndex, item.Slot) is { } received && received.Digest == item.Digest
+            && entry.HasRoomFor(received.SizeBytes))
+        {
+            RequestPool.AddReference(received);
+            (item.Body, item.Authentic) = (received, true);
+        }
+    }
+
     private void RestoreBodies(LogEntry entry, OldBatch batch)
     {
         int body = 0;
@@ -113,15 +124,5 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
         item.Authentic = pending.At(item.ClientIndex, item.Slot)?.Digest == item.Digest
             || authenticator.IsAuthenticInBatch(request, item.ClientIndex);
         return true;
-    }
-
-    private void FindBody(LogEntry entry, ref BatchItem item)
-    {
-        if (pending.At(item.ClientIndex, item.Slot) is { } received && received.Digest == item.Digest
-            && entry.HasRoomFor(received.SizeBytes))
-        {
-            RequestPool.AddReference(received);
-            (item.Body, item.Authentic) = (received, true);
-        }
     }
 }

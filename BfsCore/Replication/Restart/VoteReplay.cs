@@ -50,7 +50,9 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         {
             sets.AddPrePrepared(new ViewChangeEntry(record.Seq, record.Digest, record.View));
         }
-        return TryKeepBatch(record);
+        // A liar may have made up the header of a fetched copy, which must not replace the proposal.
+        bool isVotedFor = _votes.TryGetValue(record.Seq.Value, out Voted voted) && voted.Digest == record.Digest;
+        return (isVotedFor && oldBatches.Has(record.Seq, record.Digest)) || TryKeepBatch(record);
     }
 
     public void OnStable(SeqNum seq)

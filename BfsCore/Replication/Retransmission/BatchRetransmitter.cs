@@ -123,13 +123,14 @@ internal sealed class BatchRetransmitter(ReplicaCore core, StateMachine machine,
             // The backup would take it as a sign that the batch stays.
             return;
         }
-        else if (PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare) && prePrepare.View == entry.View)
+        else if (entry.Seq > core.View.DecidedThrough
+            && PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare) && prePrepare.View == entry.View)
         {
             core.Outbox.Resend(to, entry.PrePrepareBuffer(message.Length)[..message.Length], PrePrepare.HeaderBytes);
         }
         else
         {
-            // The NEW-VIEW proposed it; a replica that lacks the batch asks for it by digest.
+            // The NEW-VIEW proposed it, and a liar may have made up its header. A replica asks for it by digest.
             return;
         }
         core.Counters.Retransmitted++;

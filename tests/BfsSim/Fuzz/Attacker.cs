@@ -131,6 +131,10 @@ internal sealed class Attacker(ClusterConfig config, ReplicaId replica, ClientId
         }
     }
 
+    /// <summary>Gives a request the faulty client's MACs, whichever client it names.</summary>
+    public void AuthenticateAsClient(Span<byte> request) => Authenticate(_clientTo, request[..Request.HeaderBytes],
+        request[(Request.HeaderBytes + Request.Parse(request, config.Format).OperationBytes)..]);
+
     private static void Authenticate(MacKey?[] keys, ReadOnlySpan<byte> header, Span<byte> tags)
     {
         for (int j = 0; j < keys.Length; j++)

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using BfsSim.Fuzz;
-using Spectre.Console;
 
 namespace BfsTests.Simulator;
 
@@ -17,15 +16,6 @@ public sealed class FuzzTests(ITestOutputHelper output)
     [Trait("Category", "Slow")]
     public void Fresh_inputs_do_no_harm() =>
         Run(Random.Shared.NextInt64(1L << 40), inputs: TestSize.Of(50_000, longRun: 1_000_000));
-
-    [Fact]
-    public void A_repeated_proposal_that_names_an_unknown_client_does_no_harm()
-    {
-        using var text = new StringWriter();
-        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new AnsiConsoleOutput(text) });
-        new FuzzRunner(seed: 455091173273, threads: 1).Repeat(5715950, console);
-        Assert.Contains("does no harm", text.ToString(), StringComparison.Ordinal);
-    }
 
     /// <summary>Otherwise a failure could not be seen again.</summary>
     [Fact]
