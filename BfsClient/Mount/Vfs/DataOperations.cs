@@ -6,7 +6,7 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads through the data cache, and writes into it and into the write buffer.</summary>
 internal sealed class DataOperations(MountStackOptions options, ClientCache cache, CacheUpdater updater,
-    WriteBuffer writes, ChunkedFileReader reader, LossGuard guard)
+    WriteBuffer writes, LockLeases leases, ChunkedFileReader reader, LossGuard guard)
 {
     /// <inheritdoc cref="FileOperations.ReadAsync"/>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
@@ -42,6 +42,11 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
         if (inode.Locked is { IsLost: true })
         {
             return new(Errno.EIO);
+        }
+        if (leases.MayHaveExpired(inode))
+        {
+            // The replicas may reject the write, so readers must wait for its result.
+            cache.Data.Invalidate(inode.Cached);
         }
         byte flags = keepSetId ? WriteQueue.KeepSetIdFlag : (byte)0;
         appends &= options.Strict || file.Appends;

@@ -52,7 +52,7 @@ internal sealed class MountStack
         Syncer = new Syncer(rpc, queue, delegation?.Extent, self, options.Rollbacks is null ? null : new UnsyncedLog(),
             after);
         Mutator mutator = Mutator = new(rpc, cache, Updater, queue, budget, Syncer, delegation, options.Rights);
-        LockLeases leases = new(ordered, cache.Data, mutator, Syncer, delegation, options.HasDelegation);
+        LockLeases leases = new(ordered, cache.Data, mutator, Syncer, delegation, options.HasDelegation, nowMicros);
         ChunkWriter? chunks = options.Chunks is null ? null
             : new(options.Chunks, rpc, self, _work, options.SoftTimeoutMicros, nowMicros, after);
         Prefetcher prefetcher = new(cache);
@@ -93,7 +93,7 @@ internal sealed class MountStack
         SeekOperations seeks = new(ordered, _writes, attributes, nowMicros);
         XattrOperations xattrs = new(ordered, mutator, _writes, _open, attributes);
         NameOperations names = new(options, cache, mutator, _open, removals, attributes);
-        DataOperations contents = new(options, cache, Updater, _writes, reader, _guard);
+        DataOperations contents = new(options, cache, Updater, _writes, leases, reader, _guard);
         RangeOperations ranges = new(_writes, _open, attributes, seeks);
 
         BufferedEntropy nonces = new(options.Entropy);

@@ -12,8 +12,11 @@ namespace BfsClient.Mount.WriteBack;
 /// <param name="delegation">Null if the mount never requests it.</param>
 /// <param name="standIn">Says in its place whether this mount holds the whole drive; usually null.</param>
 internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator, Syncer syncer, Delegation? delegation,
-    Func<bool>? standIn)
+    Func<bool>? standIn, Func<long> nowMicros)
 {
+    /// <summary>Two intervals of renewal. The replicas keep a lock for three.</summary>
+    private const long ValidMicros = 20_000_000;
+
     private readonly LockBudget _budget = new();
     private uint _serial;
     private long _returns;
@@ -39,6 +42,10 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     /// <summary>Whether a file's locks can change without the replicas. In a snapshot they protect nothing.</summary>
     public bool AreLocal(OpenInode inode) =>
         inode.Handle.IsOfSnapshot() || (inode.Locked is { IsDelegated: true } && Holds(inode.Handle));
+
+    /// <summary>The renewal of the file's locks is overdue, as after a suspension.</summary>
+    public bool MayHaveExpired(OpenInode inode) =>
+        inode.Locked is { Serial: not 0 } locked && nowMicros() - locked.SentMicros > ValidMicros;
 
     public void NoteDelegationReturn() => _returns++;
 
@@ -246,7 +253,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     {
         LockedFile locked = inode.Locked!;
         uint serial = isNew || locked.Serial == 0 ? _serial = Math.Max(1, unchecked(_serial + 1)) : locked.Serial;
-        int rollbacks = _rollbacks;
+        (int rollbacks, long sentMicros) = (_rollbacks, nowMicros());
         OpBuffer request = Encode(inode, locks, serial, fence);
         // Locking counts as work that makes the delegation worth having.
         delegation?.Use();
@@ -259,7 +266,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         if (reply.Status == Errno.Ok)
         {
             _replicasFence = reply.CtimeNanos is not null;
-            (locked.SentCount, locked.Rollbacks) = (locks.Held.Count, rollbacks);
+            (locked.SentCount, locked.Rollbacks, locked.SentMicros) = (locks.Held.Count, rollbacks, sentMicros);
             locked.Serial = _replicasFence && locks.Held.Count > 0 ? serial : 0;
             // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
             locked.CtimeNanos = reply.CtimeNanos ?? 0;

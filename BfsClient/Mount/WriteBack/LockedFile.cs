@@ -35,6 +35,9 @@ internal sealed class LockedFile
     /// <summary>How many were last sent.</summary>
     public int SentCount { get; set; }
 
+    /// <summary>When the last request for them that succeeded was sent.</summary>
+    public long SentMicros { get; set; }
+
     /// <summary>Its share of the <see cref="LockBudget"/>.</summary>
     public int Reserved { get; set; }
 

@@ -97,6 +97,11 @@ public static partial class MutantList
         {
             Test = "FencingTests.A_change_that_arrives_before_the_mount_knows_of_the_loss_is_refused",
         },
+        new("expired-lock-cached", "a write under an overdue lock is not read from the cache", LockGuarantee,
+            $"{VfsFiles}DataOperations.cs", "cache.Data.Invalidate(inode.Cached);", "")
+        {
+            Test = "FencingTests.A_write_under_an_expired_lock_is_not_read_from_the_cache",
+        },
         new("lost-lock-not-fenced", "replicas refuse the token of a lost lock", LockGuarantee,
             $"{ServiceFiles}Operations/LockOperations.cs", "fence.Serial == 0", "fence.Serial >= 0")
         {

@@ -1,3 +1,4 @@
+using System.Text;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -83,6 +84,27 @@ public sealed class FencingTests : IDisposable
         ValueTask<Errno> change = ChangeAsync(how, source);
         _drive[0].Reconnect();
         Assert.Equal((Errno.EIO, Theirs, 1), (_drive.Wait(change), ReadThere(), LockLosses));
+    }
+
+    /// <summary>The mount is back, and its renewal is still on the way.</summary>
+    [Fact]
+    public void A_write_under_an_expired_lock_is_not_read_from_the_cache()
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive[0].Sending = operation => _drive[0].IsCutOff = (FileOp)operation.Span[0] == FileOp.SetLocks;
+        OtherTakesOver(unlocks: true);
+        _drive[0].Sending = null;
+        _drive[0].IsCutOff = false;
+        OpenFile reader = _mount.Open(_file.Handle, OpenMode.ReadWrite | OpenMode.WithContent);
+        Assert.Equal((Theirs, 0), (_mount.Read(reader), LockLosses));
+
+        Assert.Equal(Errno.Ok, _mount.Write(_file, 0, "mine"));
+        byte[] data = new byte[Theirs.Length];
+        ValueTask<Outcome<int>> read = _mount.Files.ReadAsync(reader, 0, data, call: null);
+        _drive[0].Reconnect();
+
+        Assert.Equal(Theirs, Encoding.UTF8.GetString(data, 0, _drive.Wait(read).Value));
     }
 
     /// <summary>As with a lock file: nothing but the replicas' record tells of the other holder.</summary>

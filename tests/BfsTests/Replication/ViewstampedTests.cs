@@ -466,7 +466,7 @@ public sealed class ViewstampedTests
     [Theory]
     [Trait("Category", "Long")]
     [InlineData(SimProfiles.CrashOnlyName, 85, 87, 88, 89, 90, 91)]
-    [InlineData(SimProfiles.CrashOnlyMountsName, 2)]
+    [InlineData(SimProfiles.CrashOnlyMountsName, 2, 17)]
     public void Further_seeds_and_mounts_violate_nothing(string profile, params int[] seeds) =>
         Array.ForEach(seeds, seed => Simulate(seed, profile));
 
