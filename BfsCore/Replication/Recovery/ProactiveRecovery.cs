@@ -165,6 +165,14 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
         {
             return;
         }
+        int near = _replies.CountFrom(new View(core.View.Current.Value - core.N), except: core.Id, seq);
+        int farBehind = _replies.CountFrom(default, except: core.Id, seq) - near;
+        bool doubtsView = DoubtsView(near);
+        if (doubtsView && farBehind < core.Quorums.Quorum)
+        {
+            // Liars and replicas that only learned the request must not make a correct replica stop voting.
+            return;
+        }
         _report = _report with
         {
             RequestSeq = seq,
@@ -172,9 +180,9 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
             RequestMicros = Enter(RecoveryPhase.CheckAndFetch),
         };
         DeadlineMicros = long.MaxValue;
-        if (rule.ExpectsLies)
+        if (doubtsView)
         {
-            ValidateView(seq);
+            exit.Retreat(_replies.Median(seq), _report.Point);
         }
         schedule.Reset();
     }
@@ -183,15 +191,11 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
     /// A view that too few others have reached may be an attacker's doing, and is left for one that a correct replica
     /// has reached. A nearby one is not: the others follow there if they need this replica, which then can still vote.
     /// </summary>
-    private void ValidateView(SeqNum request)
-    {
-        View view = core.View.Current;
-        if (view == _report.ViewBefore && _replies.CountFrom(view, except: core.Id, request) < core.Quorums.Weak
-            && _replies.Median(request) is var median && view.Value > median.Value + core.N)
-        {
-            exit.Retreat(median, _report.Point);
-        }
-    }
+    /// <param name="near">
+    /// The others that are at most n views behind. If this replica was faulty, one of f others is correct.
+    /// </param>
+    private bool DoubtsView(int near) =>
+        rule.ExpectsLies && core.View.Current == _report.ViewBefore && near < core.Quorums.RestOfWeak;
 
     /// <summary>
     /// This replica no longer counts as faulty, and another one may. So nothing that an attacker may have left is

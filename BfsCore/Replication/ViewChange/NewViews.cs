@@ -27,7 +27,7 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         }
         if (core.View.IsPrimary && core.Mode.IsVoting && !core.View.IsRevisited)
         {
-            TryDecide();
+            TryDecide([.. Enumerable.Range(0, core.N).Where(IsCertified)]);
         }
         else
         {
@@ -62,12 +62,27 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
             || record.Acks.Count(record.Identity, except: (1UL << replica) | (1UL << core.Id.Value))
                 >= core.Quorums.ViewChangeAcks);
 
-    private void TryDecide()
+    private void TryDecide(int[] certified)
     {
-        int[] certified = [.. Enumerable.Range(0, core.N).Where(IsCertified)];
         List<ViewChangeFacts> s = [.. certified.Select(j => store[j].Facts!)];
-        if (s.Count < core.Quorums.Quorum || !rule.TryChooseCheckpoint(s, out SeqNum checkpoint, out Digest state)
-            || ChooseBatches(s, checkpoint, state) is not { } batches)
+        if (s.Count < core.Quorums.Quorum || !rule.TryChooseCheckpoint(s, out SeqNum checkpoint, out Digest state))
+        {
+            return;
+        }
+        decided.WantNothing();
+        SeqNum last = rule.HighestUseful(s, checkpoint, core.Config.LogSize);
+        if (last > core.Marks.High)
+        {
+            // The decision is this replica's PRE-PREPARE for all its batches, and it could not log those above its
+            // marks: a later view might find nobody to vouch for what prepared.
+            start.Fetch(s, checkpoint, state);
+            if (start.LacksOnlyVotes(checkpoint, state))
+            {
+                TryDecideInsideMarks(certified);
+            }
+            return;
+        }
+        if (ChooseBatches(s, checkpoint, last) is not { } batches)
         {
             return;
         }
@@ -91,18 +106,19 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         }
     }
 
-    /// <returns>Null while more VIEW-CHANGEs, batches or the checkpoint are needed.</returns>
-    private List<ViewChangeEntry>? ChooseBatches(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest state)
+    /// <summary>A liar may have invented the entries above the marks. Any quorum's decision is safe.</summary>
+    private void TryDecideInsideMarks(int[] certified)
     {
-        decided.WantNothing();
-        SeqNum last = rule.HighestUseful(s, checkpoint, core.Config.LogSize);
-        if (last > core.Marks.High)
+        int[] inside = [.. certified.Where(j => store[j].Facts!.Prepared.All(p => p.Seq <= core.Marks.High))];
+        if (inside.Length < certified.Length)
         {
-            // The decision is this replica's PRE-PREPARE for all its batches, and it could not log those above its
-            // marks: a later view might find nobody to vouch for what prepared.
-            start.Fetch(s, checkpoint, state);
-            return null;
+            TryDecide(inside);
         }
+    }
+
+    /// <returns>Null while more VIEW-CHANGEs or batches are needed.</returns>
+    private List<ViewChangeEntry>? ChooseBatches(List<ViewChangeFacts> s, SeqNum checkpoint, SeqNum last)
+    {
         var batches = new List<ViewChangeEntry>();
         for (SeqNum seq = checkpoint.Next; seq <= last; seq = seq.Next)
         {

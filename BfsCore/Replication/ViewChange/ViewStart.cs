@@ -16,6 +16,9 @@ internal interface IViewStart
 
     /// <summary>For a new primary, which needs the checkpoint before it can decide.</summary>
     void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest);
+
+    /// <summary>Whether the checkpoint is here, and becomes stable only by votes that a liar may withhold.</summary>
+    bool LacksOnlyVotes(SeqNum checkpoint, in Digest digest) => false;
 }
 
 /// <summary>The start of a view whose checkpoint f+1 replicas vouch for, and that need not be stable.</summary>
@@ -71,6 +74,10 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
         transfers.FetchViewStart(checkpoint, digest,
             s.Where(m => m.Checkpoints.Contains(start)).Select(m => m.Replica));
     }
+
+    public bool LacksOnlyVotes(SeqNum checkpoint, in Digest digest) => checkpoint > core.Marks.Low
+        && checkpoint <= machine.LastCommitted && machine.IsWhole && pages.HasCheckpoint(checkpoint)
+        && pages.CheckpointDigest(checkpoint) == digest;
 
     /// <summary>What replicas announced before they lost votes may never come again.</summary>
     private void DistrustLaterCheckpoints(SeqNum start, SeqNum last)

@@ -22,6 +22,17 @@ public static partial class MutantList
             "_digest is null") { Profile = SimProfiles.RelabellerName },
         new("fetched-batch-digest", "a batch that was asked for has the digest it was asked by", "§3.2.4",
             Engine("Core/OldBatches"), "|| prePrepare.Digest != wanted)", "|| prePrepare.RequestCount < 0)"),
+        new("named-client-key", "only the key of the client that a request names authenticates it", "§3.2.2",
+            Engine("Ordering/Agreement"), "core.Config.RequesterIndex(reader.Client, reader.Slot);",
+            "item.ClientIndex;")
+        {
+            Test = "UncoveredFieldTests.A_primary_and_a_client_get_votes_only_for_requests_in_that_client_s_name",
+        },
+        new("fetched-header", "a primary does not authenticate a fetched batch's header", "§3.2.4",
+            Engine("Retransmission/BatchRetransmitter"), "entry.Seq > core.View.DecidedThrough", "entry.Seq.Value > 0")
+        {
+            Test = "UncoveredFieldTests.A_new_primary_does_not_authenticate_the_header_of_a_batch_that_it_fetched",
+        },
         new("condition-2", "a backup prepares a batch it cannot authenticate only after f others did", "§3.2.2",
             Engine("Ordering/Agreement"), ">= core.Quorums.RestOfWeak;", ">= 0;"),
         new("result-digest", "a result is used only with the digest that 2f+1 replicas named", "§5.1.1",

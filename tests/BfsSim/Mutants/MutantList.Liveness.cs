@@ -77,5 +77,10 @@ public static partial class MutantList
         {
             Test = "RetransmissionTests.A_backup_relays_a_small_or_retransmitted_request_to_the_primary",
         },
+        new("invented-p-entry", "one liar's P does not keep a new primary from deciding", "§3.2.4",
+            Engine("ViewChange/NewViews"), "TryDecide(inside);", "")
+        {
+            Test = "PlausibleNumberTests.A_liar_s_entry_in_p_does_not_make_a_new_primary_wait_for_a_stable_checkpoint",
+        },
     ];
 }
