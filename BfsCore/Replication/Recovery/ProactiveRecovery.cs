@@ -165,8 +165,11 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
         {
             return;
         }
-        int near = _replies.CountFrom(new View(core.View.Current.Value - core.N), except: core.Id, seq);
-        int farBehind = _replies.CountFrom(default, except: core.Id, seq) - near;
+        // The border counts as both near and far, because correct replicas may stay one view apart.
+        var border = new View(core.View.Current.Value - core.N);
+        int near = _replies.CountFrom(border, except: core.Id, seq);
+        int farBehind =
+            _replies.CountFrom(default, except: core.Id, seq) - _replies.CountFrom(border.Next, except: core.Id, seq);
         bool doubtsView = DoubtsView(near);
         if (doubtsView && farBehind < core.Quorums.Quorum)
         {

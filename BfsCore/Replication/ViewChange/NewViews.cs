@@ -76,7 +76,7 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
             // The decision is this replica's PRE-PREPARE for all its batches, and it could not log those above its
             // marks: a later view might find nobody to vouch for what prepared.
             start.Fetch(s, checkpoint, state);
-            if (start.LacksOnlyVotes(checkpoint, state))
+            if (start.MayNeedActiveView(checkpoint, state))
             {
                 TryDecideInsideMarks(certified);
             }

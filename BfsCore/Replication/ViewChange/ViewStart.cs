@@ -17,8 +17,11 @@ internal interface IViewStart
     /// <summary>For a new primary, which needs the checkpoint before it can decide.</summary>
     void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest);
 
-    /// <summary>Whether the checkpoint is here, and becomes stable only by votes that a liar may withhold.</summary>
-    bool LacksOnlyVotes(SeqNum checkpoint, in Digest digest) => false;
+    /// <summary>
+    /// Whether the checkpoint may become stable only once a view has begun: it is here and lacks votes, or it is
+    /// retained, and then perhaps no replica serves it.
+    /// </summary>
+    bool MayNeedActiveView(SeqNum checkpoint, in Digest digest) => false;
 }
 
 /// <summary>The start of a view whose checkpoint f+1 replicas vouch for, and that need not be stable.</summary>
@@ -75,9 +78,16 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
             s.Where(m => m.Checkpoints.Contains(start)).Select(m => m.Replica));
     }
 
-    public bool LacksOnlyVotes(SeqNum checkpoint, in Digest digest) => checkpoint > core.Marks.Low
-        && checkpoint <= machine.LastCommitted && machine.IsWhole && pages.HasCheckpoint(checkpoint)
-        && pages.CheckpointDigest(checkpoint) == digest;
+    public bool MayNeedActiveView(SeqNum checkpoint, in Digest digest)
+    {
+        // A forced replica must not leave out a VIEW-CHANGE: it may be the only survivor's.
+        if (checkpoint <= core.Marks.Low || core.Mode.BelievesAnyOne)
+        {
+            return false;
+        }
+        bool isHeld = checkpoint <= machine.LastCommitted && machine.IsWhole && pages.HasCheckpoint(checkpoint);
+        return isHeld ? pages.CheckpointDigest(checkpoint) == digest : retained.LeadsTo(checkpoint, digest);
+    }
 
     /// <summary>What replicas announced before they lost votes may never come again.</summary>
     private void DistrustLaterCheckpoints(SeqNum start, SeqNum last)
