@@ -94,12 +94,12 @@ public sealed class FencingTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         _drive[0].Sending = operation => _drive[0].IsCutOff = (FileOp)operation.Span[0] == FileOp.SetLocks;
         OtherTakesOver(unlocks: true);
-        _drive[0].Sending = null;
-        _drive[0].IsCutOff = false;
         OpenFile reader = _mount.Open(_file.Handle, OpenMode.ReadWrite | OpenMode.WithContent);
         Assert.Equal((Theirs, 0), (_mount.Read(reader), LockLosses));
 
-        Assert.Equal(Errno.Ok, _mount.Write(_file, 0, "mine"));
+        _drive[0].Sending = null;
+        _drive[0].IsCutOff = true;
+        Assert.Equal(Errno.Ok, _mount.Write(reader, 0, "mine"));
         byte[] data = new byte[Theirs.Length];
         ValueTask<Outcome<int>> read = _mount.Files.ReadAsync(reader, 0, data, call: null);
         _drive[0].Reconnect();

@@ -72,7 +72,7 @@ public sealed class UncoveredFieldTests
         Assert.True(PrePrepare.TryParse(proposals[0], s_format, out PrePrepare first));
         byte[] madeUp = new byte[PrePrepare.HeaderBytes];
         PrePrepare.WriteHeader(madeUp, s_format, new View(1), new SeqNum(namedSeq), first.TimeNanos, first.Digest,
-            first.RequestCount, new ReplicaId(1), first.PayloadBytes, PrePrepareFlags.Anew);
+            first.RequestCount, new ReplicaId(1), first.PayloadBytes);
 
         int fetched = 0;
         List<byte[]> resent = cluster.Record((_, _, m) => m.AsSpan().StartsWith(madeUp), passes: (to, from, m) =>
