@@ -16,6 +16,10 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
     /// <summary>The checkpoint that is being fetched; zero if none is.</summary>
     public SeqNum Target => fetch.Checkpoint;
 
+    /// <summary>Only a cold restart throws fetched pages away, and the former state must still be of use.</summary>
+    public bool MayAbandon => (core.Mode.IsAfterColdRestart || fetch.Pages == 0) && !machine.Diverged
+        && core.Marks.Floor <= core.Marks.Stable;
+
     /// <summary>
     /// Starts a transfer if f+1 replicas announce a checkpoint that the log cannot reach: above the high water mark, or
     /// any later one if this replica is stuck; or if a new view starts from one that is not here (§3.2.4).
@@ -107,9 +111,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
 
     public void Tick()
     {
-        // Fetched pages are not thrown away because the network is down.
-        if (fetch.ShouldGiveUp && (core.Mode.IsAfterColdRestart || fetch.Pages == 0) && !machine.Diverged
-            && core.Marks.Floor <= core.Marks.Stable)
+        if (fetch.ShouldGiveUp && MayAbandon)
         {
             Abandon();
             return;

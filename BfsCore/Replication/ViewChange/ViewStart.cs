@@ -37,7 +37,13 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
             DistrustLaterCheckpoints(start, start + newView.BatchCount);
         }
         rollback.UndoTentative(newView);
-        if (machine.IsWhole && !machine.IsTentative && retained.LeadsTo(start, newView.CheckpointDigest))
+        bool isRetained = retained.LeadsTo(start, newView.CheckpointDigest);
+        if (isRetained && machine.IsBeingReplaced && transfers.Target <= start && transfers.MayAbandon)
+        {
+            // All correct replicas may be fetching what they retain, and then none serves it.
+            transfers.Abandon();
+        }
+        if (isRetained && machine.IsWhole && !machine.IsTentative)
         {
             provisional.Adopt(start);
             catchUp.ExecuteLogged(retained, start);

@@ -77,6 +77,16 @@ public static partial class MutantList
         {
             Test = "RetransmissionTests.A_backup_relays_a_small_or_retransmitted_request_to_the_primary",
         },
+        new("retained-start", "retained batches replace the transfer of a view's start", "agreement.md",
+            Engine("ViewChange/ViewStart"), "transfers.Target <= start && transfers.MayAbandon", "false")
+        {
+            Test = "PlausibleNumberTests.A_liar_s_entry_in_p_does_not_stall_a_cold_restart",
+        },
+        new("forced-primary", "a forced primary leaves out no VIEW-CHANGE", "agreement.md",
+            Engine("ViewChange/ViewStart"), "core.Marks.Low || core.Mode.BelievesAnyOne", "core.Marks.Low")
+        {
+            Test = "PlausibleNumberTests.A_forced_primary_leaves_out_no_view_change",
+        },
         new("invented-p-entry", "one liar's P does not keep a new primary from deciding", "§3.2.4",
             Engine("ViewChange/NewViews"), "TryDecide(inside);", "")
         {

@@ -28,41 +28,92 @@ public sealed class PlausibleNumberTests
         Assert.All(cluster.Replicas[1..], r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
     }
 
-    /// <summary>After a power failure the checkpoint is only retained, so no replica serves it.</summary>
+    /// <summary>
+    /// After a power failure the checkpoint is only retained, so no replica serves it. The primary of each view up to
+    /// the timely one begins to fetch it.
+    /// </summary>
     [Theory]
-    [InlineData(16)]
-    [InlineData(24)]
-    public void A_liar_s_entry_in_p_does_not_stall_a_cold_restart(long prepared)
+    [InlineData(1, 1)]
+    [InlineData(3, 1)]
+    [InlineData(1, 9)]
+    [InlineData(3, 9)]
+    public void A_liar_s_entry_in_p_does_not_stall_a_cold_restart(int timelyView, int version)
     {
-        using InMemoryCluster cluster = WithUnstableCheckpoint();
-        Dictionary<View, long> liedMicros = [];
-        cluster.Filter = (to, from, m) =>
+        using InMemoryCluster cluster = WithUnstableCheckpoint(version);
+        bool isTimely = false;
+        LieInEveryView(cluster, (to, from, m) =>
         {
-            if (from == Liar)
-            {
-                // Its engine only exchanges keys.
-                return m.Is(MessageTag.NewKey) || IsInvented(cluster, m, prepared);
-            }
-            if (!ViewChange.TryParse(m, cluster.Config, out ViewChange left))
+            if (isTimely || !ViewChange.TryParse(m, cluster.Config, out ViewChange left))
             {
                 return true;
             }
-            if (liedMicros.TryAdd(left.View, cluster.NowMicros))
-            {
-                byte[] lie = InventViewChange(cluster, left.View, prepared);
-                Array.ForEach([1, 2, 3], replica => cluster.Inject(replica, Liar, lie));
-            }
-            // The new primary gets the lie first.
-            return to != left.View.Primary(4).Value || cluster.NowMicros > liedMicros[left.View];
-        };
-        cluster.Ended.Remove(Liar);
+            isTimely = left.View.Value > timelyView
+                || cluster.Replicas.GetRange(1, timelyView).TrueForAll(r => r.TransferTarget.Value == 8);
+            // Until then each primary lacks one correct VIEW-CHANGE.
+            return to != left.View.Primary(4).Value || from != (to % 3) + 1;
+        });
 
         Array.ForEach([1, 2, 3], replica => cluster.Restart(replica, silently: true));
         cluster.Pass(10_000_000);
-        // A host saves a fetched state, which its replica announces only then.
-        cluster.Replicas[1..].FindAll(r => r.StableCheckpoint.Value > 0).ForEach(r => r.RestartLog());
 
-        Assert.Equal(9, cluster.Add(maxMicros: 60_000_000));
+        Assert.True(isTimely);
+        Assert.Equal(9, cluster.Add(maxMicros: 120_000_000));
+    }
+
+    /// <summary>The invented message stands for a survivor's: the primary cannot tell them apart.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_forced_primary_leaves_out_no_view_change(bool vote)
+    {
+        using InMemoryCluster cluster = WithUnstableCheckpoint();
+        bool isDecided = false;
+        LieInEveryView(cluster, (_, from, m) =>
+        {
+            isDecided |= from == 1 && m.Is(MessageTag.NewView);
+            return !m.Is(MessageTag.Checkpoint);
+        });
+
+        Array.ForEach([1, 2, 3], replica => cluster.Restart(replica, silently: true, vote: vote));
+        cluster.Pass(5_000_000);
+
+        Assert.True(cluster.Replicas[1].View.Value > 0);
+        Assert.Equal(!vote, isDecided);
+    }
+
+    /// <summary>Only replica 2 can accept batch 17. The liar's Q makes that f+1, and it then falls silent.</summary>
+    [Fact]
+    public void A_liar_s_echo_in_q_delays_a_new_primary_only_until_one_checkpoint_message_arrives()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        HashSet<int> vouchers = [];
+        cluster.Filter = (to, from, m) =>
+        {
+            if (ViewChange.TryParse(m, cluster.Config, out ViewChange left)
+                && ViewChangeFacts.From(left).PrePreparedAt(new SeqNum(17)).Any())
+            {
+                vouchers.Add(from);
+            }
+            return !Checkpoint.TryParse(m, cluster.Config.Format, out Checkpoint vote)
+                || (vote.Seq.Value == 8 && to is Liar or 2);
+        };
+        for (int i = 0; i < 16; i++)
+        {
+            cluster.Add();
+        }
+        Assert.Null(cluster.Invoke([(byte)'a', 0, 0], client: 1));
+        cluster.Replicas[Liar].LeaveView();
+        cluster.Run();
+        cluster.Ended.Add(Liar);
+        Assert.True(vouchers.SetEquals([Liar, 2]));
+        Assert.False(cluster.Replicas[1].ViewActive);
+
+        cluster.Filter = (_, from, m) => from == 2 || !m.Is(MessageTag.Checkpoint);
+        cluster.Pass(150_000);
+
+        Assert.All(cluster.Replicas[1..], r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
+        cluster.Filter = (_, _, _) => true;
+        Assert.Equal(18, cluster.Add());
     }
 
     /// <summary>
@@ -136,9 +187,9 @@ public sealed class PlausibleNumberTests
             reply.AsSpan(^MessageHeader.TagBytes));
     }
 
-    private static InMemoryCluster WithUnstableCheckpoint()
+    private static InMemoryCluster WithUnstableCheckpoint(int version = 1)
     {
-        InMemoryCluster cluster = NewCluster();
+        InMemoryCluster cluster = NewCluster(version: version);
         cluster.Filter = (_, _, m) => !m.Is(MessageTag.Checkpoint);
         for (int i = 0; i < 8; i++)
         {
@@ -146,6 +197,32 @@ public sealed class PlausibleNumberTests
         }
         cluster.Ended.Add(Liar);
         return cluster;
+    }
+
+    /// <summary>Each new primary first gets a P above its marks. The liar's engine only exchanges keys.</summary>
+    private static void LieInEveryView(InMemoryCluster cluster, Func<int, int, byte[], bool> passes)
+    {
+        const long Prepared = 24;
+        Dictionary<View, long> liedMicros = [];
+        cluster.Filter = (to, from, m) =>
+        {
+            if (from == Liar)
+            {
+                return m.Is(MessageTag.NewKey) || IsInvented(cluster, m, Prepared);
+            }
+            if (!ViewChange.TryParse(m, cluster.Config, out ViewChange left))
+            {
+                return passes(to, from, m);
+            }
+            if (liedMicros.TryAdd(left.View, cluster.NowMicros))
+            {
+                byte[] lie = InventViewChange(cluster, left.View, Prepared);
+                Array.ForEach([1, 2, 3], replica => cluster.Inject(replica, Liar, lie));
+            }
+            bool overtakesLie = to == left.View.Primary(4).Value && cluster.NowMicros <= liedMicros[left.View];
+            return !overtakesLie && passes(to, from, m);
+        };
+        cluster.Ended.Remove(Liar);
     }
 
     private static byte[] InventViewChange(InMemoryCluster cluster, View view, long prepared)
@@ -165,6 +242,6 @@ public sealed class PlausibleNumberTests
         ViewChange.TryParse(message, cluster.Config, out ViewChange left) && left.PreparedCount == 1
         && left.Prepared(0).Seq.Value == prepared;
 
-    private static InMemoryCluster NewCluster(int n = 4) =>
-        new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 }, n).Start();
+    private static InMemoryCluster NewCluster(int n = 4, int version = 1) =>
+        new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 }, n, speaks: version).Start();
 }
