@@ -38,7 +38,8 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
         }
         rollback.UndoTentative(newView);
         bool isRetained = retained.LeadsTo(start, newView.CheckpointDigest);
-        if (isRetained && machine.IsBeingReplaced && transfers.Target <= start && transfers.MayAbandon)
+        bool canReplay = isRetained && !machine.IsInDoubt && retained.TryFind(core.Marks.Stable.Next, out _);
+        if (canReplay && machine.IsBeingReplaced && transfers.Target <= start && transfers.MayAbandon)
         {
             // All correct replicas may be fetching what they retain, and then none serves it.
             transfers.Abandon();
