@@ -7,16 +7,20 @@ namespace BfsClient.Mount.Fuse;
 internal sealed class DataRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
     OpenRequests opens, KernelView kernel, KernelPages pages, HandleTable handles, ReadBuffers buffers)
 {
+    /// <summary>A stream of small appends must not hold a reader for long.</summary>
+    private const int MaxReadAttempts = 64;
+
     public ValueTask Read(FuseRequest request, ref FuseReader reader)
     {
         FuseReadIn read = reader.Take<FuseReadIn>();
         OpenFile file = handles.Require(read.FileHandle, ref reader);
         reader.Require(read.Size <= FuseConstants.MaxTransferBytes, Errno.EBADF);
-        return reader.Ok ? ReadAsync(request, file, read.Offset, (int)read.Size) : default;
+        bool fillsPages = (read.ReadFlags & FuseConstants.ReadLockOwner) == 0;
+        return reader.Ok ? ReadAsync(request, file, read.Offset, (int)read.Size, fillsPages) : default;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReadAsync(FuseRequest request, OpenFile file, ulong offset, int count)
+    private async ValueTask ReadAsync(FuseRequest request, OpenFile file, ulong offset, int count, bool fillsPages)
     {
         pages.NoteOpenReturned(file);
         int head = Unsafe.SizeOf<FuseOutHeader>();
@@ -24,11 +28,14 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         pages.BeginRead(file.Handle);
         try
         {
-            Outcome<int> outcome = await files.ReadAsync(file, offset, buffer.AsMemory(head, count), request);
+            Memory<byte> data = buffer.AsMemory(head, count);
+            Outcome<int> outcome = await (fillsPages ? ReadPagesAsync(request, file, offset, data)
+                : files.ReadAsync(file, offset, data, request));
             if (!outcome.Failed && outcome.Value < count)
             {
                 // The kernel takes the end of a short read for the end of the file.
-                kernel.SizeOffered(file.Handle.Packed, offset + (ulong)outcome.Value);
+                ulong node = file.Handle.Packed;
+                kernel.SetSize(node, kernel.SizeOf(node).EndedAt(offset + (ulong)outcome.Value));
             }
             requests.ReplyData(request, outcome.Error, buffer, outcome.Value);
         }
@@ -36,6 +43,26 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         {
             buffers.Return(buffer);
             pages.EndRead(file.Handle);
+        }
+    }
+
+    /// <summary>
+    /// The kernel fills the rest of a short read with zeros. Programs would read them if the file has grown meanwhile.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<int>> ReadPagesAsync(FuseRequest request, OpenFile file, ulong offset,
+        Memory<byte> data)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            KernelSize before = kernel.SizeOf(file.Handle.Packed);
+            Outcome<int> outcome = await files.ReadAsync(file, offset, data, request);
+            bool isOvertaken = !outcome.Failed && outcome.Value < data.Length
+                && kernel.SizeOf(file.Handle.Packed).MayHaveGrownBeyond(offset + (ulong)outcome.Value, before);
+            if (!isOvertaken || request.Abandoned || attempt == MaxReadAttempts)
+            {
+                return outcome;
+            }
         }
     }
 

@@ -122,6 +122,9 @@ internal static class FuseConstants
     public const uint OpenDirectIo = 1 << 0;
     public const uint OpenKeepCache = 1 << 1;
 
+    /// <summary>Only a read that bypasses the pages names its owner (fuse_direct_io).</summary>
+    public const uint ReadLockOwner = 1 << 1;
+
     /// <summary>Write-back of a cached page: the offset applies even with O_APPEND.</summary>
     public const uint WriteCache = 1 << 0;
     public const uint WriteKillSuidSgid = 1 << 2;

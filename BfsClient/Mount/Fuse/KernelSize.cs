@@ -7,21 +7,32 @@ namespace BfsClient.Mount.Fuse;
 /// <param name="Min">The kernel's size is at least this, once the calls in progress have returned.</param>
 /// <param name="MinAtWrite">The same for the size that the next write request was made with.</param>
 /// <param name="Max"><see cref="ulong.MaxValue"/> if the file's history is not known.</param>
-internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Max)
+/// <param name="Latest">The size that the kernel was last given.</param>
+/// <param name="Growths">How often that has risen. <see cref="Max"/> shows no growth after a truncation.</param>
+internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Max, ulong Latest, long Growths)
 {
     /// <param name="isExact">The kernel has no inode for the file yet.</param>
-    public static KernelSize First(ulong size, bool isExact) => new(size, size, isExact ? size : ulong.MaxValue);
+    public static KernelSize First(ulong size, bool isExact) =>
+        new(size, size, isExact ? size : ulong.MaxValue, size, Growths: 0);
 
     /// <summary>The kernel may take this size, or keep its own.</summary>
     public KernelSize Offered(ulong size) =>
-        new(Math.Min(Min, size), Math.Min(MinAtWrite, size), Math.Max(Max, size));
+        new(Math.Min(Min, size), Math.Min(MinAtWrite, size), Math.Max(Max, size), size, GrowthsWith(size));
+
+    /// <summary>The same for the end of a short read. That shows no growth: the read may begin past the end.</summary>
+    public KernelSize EndedAt(ulong end) => Offered(end) with { Latest = Math.Min(Latest, end), Growths = Growths };
 
     /// <summary>The kernel extends the file to this size, if it has a smaller one.</summary>
-    public KernelSize Raised(ulong size) => new(Math.Max(Min, size), MinAtWrite, Math.Max(Max, size));
+    public KernelSize Raised(ulong size) =>
+        new(Math.Max(Min, size), MinAtWrite, Math.Max(Max, size), Math.Max(Latest, size), GrowthsWith(size));
 
     /// <summary>The same by a write. The inode's lock orders it before the next one.</summary>
     public KernelSize Written(ulong end) => Raised(end) with { MinAtWrite = Math.Max(MinAtWrite, end) };
 
     /// <summary>Whether the kernel may have taken a write's offset from its size, as it does to append.</summary>
     public bool MayBeEnd(ulong offset) => Max == ulong.MaxValue || (offset >= MinAtWrite && offset <= Max);
+
+    public bool MayHaveGrownBeyond(ulong end, in KernelSize since) => Growths != since.Growths && end < Max;
+
+    private long GrowthsWith(ulong size) => size > Latest ? Growths + 1 : Growths;
 }

@@ -22,6 +22,11 @@ public static partial class MutantList
         {
             Test = "KernelPagesTests.Attributes_that_the_kernel_was_sent_do_not_replace_the_invalidation",
         },
+        new("overtaken-read", "a short read is repeated if the file has grown meanwhile", "client-cache.md",
+            $"{FuseFiles}DataRequests.cs", "attempt == MaxReadAttempts", "attempt <= MaxReadAttempts")
+        {
+            Test = "GrowingFileTests.A_read_of_the_last_page_includes_an_append_that_has_overtaken_it",
+        },
         new("unlock-keeps-dirty-pages", "an unlock writes mapped pages back", LockGuarantee,
             $"{FuseFiles}LockRequests.cs", "await files.BeforeUnlockAsync(file, wanted.Owner);", ""),
         new("old-content", "after an open or a lock, content counts only if it is confirmed", OpenGuarantee,
