@@ -10,9 +10,9 @@ usage() {
   cat <<'CUT'
 Usage: scripts/release-check.sh [OPTIONS] [STAGE[/STEP]...]
 
-Runs the named stages, or all of them, and prints one table. A stage consists of steps. A step that has passed is not
-repeated, so the same command resumes an interrupted run, and retries what failed. STEP may be a quoted pattern. Run it
-as root; all stages take days on two cores.
+Runs the named stages, or all of them, and prints one table. A stage consists of steps. A step that has passed on the
+present product is not repeated, so the same command resumes an interrupted run, and retries what failed. STEP may be a
+quoted pattern. Run it as root; all stages take days on two cores. Commit the results, and any clone can resume.
 
   readme        both commands of the README, and .ci/run, in a fresh clone
   promises      programs and stored drives of all releases, and rolling upgrades
@@ -30,14 +30,14 @@ as root; all stages take days on two cores.
 
   --suites DIR    for conformance: has the built source trees pjdfstest and xfstests
   --cases DIR     for cases: each DIR/*/*.sh with a #! line runs in the project's directory, and must exit with 0
-  --results DIR   for results and logs (default: artifacts/release-check)
+  --results DIR   for results and logs (default: tests/release-results.tsv and artifacts/release-check)
   --minutes N     start no further step after so long
-  --again         also repeat the steps that have passed, as after a fix that can affect them
+  --again         also repeat the steps that have passed, as after a change of a check
   --list          run nothing, and print each step's result and command
   --table         run nothing, and print the table
   --help          this text
 
-The exit code is 0 only if all named steps have passed.
+The exit code is 0 only if all named steps have passed on the present product.
 CUT
 }
 
@@ -67,45 +67,67 @@ is_named() {
 # has_named_steps STAGE: listing a stage's steps may need a build, so other stages are left alone.
 has_named_steps() { [[ " ${named[*]%%/*} " == *" $1 "* ]]; }
 
-# read_result FILE: sets verdict, seconds and commit.
+# read_result STEP: sets verdict, seconds and commit. A pass on another product is outdated.
 read_result() {
+  local name
+  if [ -f "$record" ]; then
+    while IFS=$'\t' read -r name verdict seconds commit; do
+      [ "$name" = "$1" ] || continue
+      if [[ $verdict == passed && $commit != "$(present_commit)" ]] && ! product_is_at "$commit"; then
+        verdict=outdated
+      fi
+      return 0
+    done <"$record"
+  fi
   verdict="not-run" seconds=0 commit=""
-  [ ! -f "$1" ] || read -r verdict seconds commit <"$1"
 }
+
+# write_result STEP [VERDICT SECONDS COMMIT]: replaces or removes the step's line. Other runs may share the file.
+write_result() (
+  IFS=$'\t'
+  mkdir -p "$logs"
+  exec 9>"$logs/.lock"
+  flock 9
+  touch "$record"
+  { name=$1 awk -F '\t' '$1 != ENVIRON["name"]' "$record"; [ $# = 1 ] || say "$*"; } | LC_ALL=C sort >"$record.new"
+  mv "$record.new" "$record"
+)
 
 # step NAME COMMAND...: a stage calls this for each of its steps.
 step() {
   is_named "$stage" "$1" && matched=yes || [ "$visit" = count_step ] || return 0
-  "$visit" "$1" "$results/$stage/${1//\//-}" "${@:2}"
+  "$visit" "$1" "$logs/$stage/${1//\//-}.log" "${@:2}"
 }
 
 list_step() {
-  read_result "$2.result"
+  read_result "$stage/$1"
   printf '%-8s %-50s %s\n' "$verdict" "$stage/$1" "${*:3}"
 }
 
 run_step() {
-  local name=$stage/$1 file=$2 began=$SECONDS
+  local name=$stage/$1 log=$2 began=$SECONDS
   shift 2
-  [ $again = no ] || rm -f "$file.result"
-  read_result "$file.result"
+  [ $again = no ] || write_result "$name"
+  read_result "$name"
   [ "$verdict" != passed ] && [[ -z $minutes || $SECONDS -lt $((minutes * 60)) ]] || return 0
-  mkdir -p "$results/$stage"
+  mkdir -p "$logs/$stage"
   commit=$(present_commit) verdict=passed
   printf '%(%H:%M)T %s ... ' -1 "$name"
-  ("$@") </dev/null >"$file.log" 2>&1 || verdict=FAILED
+  ("$@") </dev/null >"$log" 2>&1 || verdict=FAILED
   seconds=$((SECONDS - began))
-  say "$verdict $seconds $commit" >"$file.result"
+  write_result "$name" $verdict $seconds "$commit"
   say "$verdict after $seconds s"
-  [ $verdict = passed ] || tail -n 5 "$file.log" | sed 's/^/    /'
+  [ $verdict = passed ] || tail -n 5 "$log" | sed 's/^/    /'
 }
 
 count_step() {
-  read_result "$2.result"
+  read_result "$stage/$1"
   steps=$((steps + 1)) total_seconds=$((total_seconds + seconds))
   case $verdict in
     passed) passed=$((passed + 1)) ;;
-    FAILED) failed=$((failed + 1)) failures+=("$stage/$1: $2.log") ;;
+    outdated) outdated=$((outdated + 1)) ;;
+    FAILED) failed=$((failed + 1)) failures+=("$stage/$1: $2") ;;
+    *) missing=$((missing + 1)) ;;
   esac
   [ -z "$commit" ] || commits[$commit]=
   if [ "$verdict" != passed ] && is_named "$stage" "$1"; then code=1; fi
@@ -120,23 +142,23 @@ visit_stages() {
 }
 
 print_table() {
-  local row='| %-11s | %5s | %6s | %6s | %7s | %7s | %s\n' failures=() outdated=no commit shown
+  local row='| %-11s | %5s | %6s | %8s | %6s | %7s | %7s | %s\n' failures=() has_changed=no commit shown
   visit=count_step
-  printf "$row" stage steps passed failed "not run" minutes "commits |"
-  say "|-------------|------:|-------:|-------:|--------:|--------:|---------|"
+  printf "$row" stage steps passed outdated failed "not run" minutes "commits |"
+  say "|-------------|------:|-------:|---------:|-------:|--------:|--------:|---------|"
   for stage in "${stages[@]}"; do
     has_named_steps "$stage" || continue
-    local steps=0 passed=0 failed=0 total_seconds=0
+    local steps=0 passed=0 outdated=0 failed=0 missing=0 total_seconds=0
     local -A commits=()
     "stage_${stage//-/_}"
     shown=""
     for commit in $(printf '%s\n' "${!commits[@]}" | sort); do
-      product_is_at "$commit" || commit+='*' outdated=yes
+      product_is_at "$commit" || commit+='*' has_changed=yes
       shown+="$commit "
     done
-    printf "$row" "$stage" $steps $passed $failed $((steps - passed - failed)) $(((total_seconds + 30) / 60)) "$shown|"
+    printf "$row" "$stage" $steps $passed $outdated $failed $missing $(((total_seconds + 30) / 60)) "$shown|"
   done
-  [ $outdated = no ] || say "* The product has changed since. Repeat with --again what the change can affect."
+  [ $has_changed = no ] || say "* The product has changed since. Repeat the stages that the change can affect."
   [ ${#failures[@]} = 0 ] || printf 'failed: %s\n' "${failures[@]}"
 }
 
@@ -146,13 +168,14 @@ directory() {
   realpath -- "$2"
 }
 
-suites="" cases="" results=$BFS_ROOT/artifacts/release-check minutes="" again=no action=run_step named=()
+record=$BFS_ROOT/tests/release-results.tsv logs=$BFS_ROOT/artifacts/release-check
+suites="" cases="" minutes="" again=no action=run_step named=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --suites | --cases | --results | --minutes) [ $# -ge 2 ] || misused "$1 needs a value" ;;&
     --suites) suites=$(directory "$1" "$2"); shift ;;
     --cases) cases=$(directory "$1" "$2"); shift ;;
-    --results) results=$(realpath -m -- "$2"); shift ;;
+    --results) logs=$(realpath -m -- "$2") record=$logs/results.tsv; shift ;;
     --minutes) need_number "$1" "$2"; minutes=$2; shift ;;
     --again) again=yes ;;
     --list) action=list_step ;;

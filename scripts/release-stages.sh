@@ -1,5 +1,5 @@
 # The stages of release-check.sh. Each calls "step NAME COMMAND..." for its steps, which run in the project's directory.
-# A step's function runs without "set -e". release-check.sh sets results, suites and cases.
+# A step's function runs without "set -e". release-check.sh sets logs, suites and cases.
 
 stages=(readme promises cases trials conformance models fuzzers combined crash-only profiles soak mutants figures)
 
@@ -48,12 +48,13 @@ stage_cases() {
 
 # with_packages SCRIPT: gives it the packages for this machine, which take minutes to make and serve two trials.
 with_packages() {
-  local packages=$results/packages native=linux-x64
+  local packages=$logs/packages native=linux-x64
   [ "$(uname -m)" = x86_64 ] || native=linux-arm64
-  if ! git diff --quiet "$(cat "$packages.commit" 2>/dev/null)" 2>/dev/null; then
+  # The results of other steps, below tests, are no reason to make them again.
+  if ! git diff --quiet "$(cat "$packages.commit" 2>/dev/null)" -- ':!tests' 2>/dev/null; then
     rm -rf -- "$packages" "$packages.commit"
     scripts/package.sh --output "$packages" $native tool || return
-    ! git diff --quiet HEAD || git rev-parse HEAD >"$packages.commit"
+    ! git diff --quiet HEAD -- ':!tests' || git rev-parse HEAD >"$packages.commit"
   fi
   "$1" --packages "$packages"
 }
@@ -133,13 +134,20 @@ stage_profiles() {
   done
 }
 
+# soak ARGUMENT...: with the programs that it needs on a new machine.
+soak() {
+  need_programs fusermount3:fuse3 git:git gcc:gcc make:make sqlite3:sqlite3 rsync:rsync ip:iproute2 nft:nftables \
+    tcpdump:tcpdump python3:python3
+  scripts/soak.sh "$@"
+}
+
 stage_soak() {
-  step coded-encrypted scripts/soak.sh --minutes 60 --data coded --encrypted --search --size 1G
-  step copies scripts/soak.sh --minutes 20 --data copies
+  step coded-encrypted soak --minutes 60 --data coded --encrypted --search --size 1G
+  step copies soak --minutes 20 --data copies
   # A chunk's slot is reused after a minute. Pages are allocated in a circle, so their drive must be small.
-  step reused-slots scripts/soak.sh --minutes 15 --data coded --size 384M --faults power
-  step reused-pages scripts/soak.sh --minutes 20 --data pages --size 256M --faults power
-  step concurrency scripts/soak.sh --minutes 30 --concurrency
+  step reused-slots soak --minutes 15 --data coded --size 384M --faults power
+  step reused-pages soak --minutes 20 --data pages --size 256M --faults power
+  step concurrency soak --minutes 30 --concurrency
 }
 
 # try_mutants NAME...: the runner uses the built tests.

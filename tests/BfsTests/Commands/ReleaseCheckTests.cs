@@ -19,9 +19,9 @@ public sealed class ReleaseCheckTests : IDisposable
     [Fact]
     public void A_second_run_repeats_only_what_has_failed()
     {
-        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +1 \| +0 \|.*failed: cases/kind/bad.*exit 1", Check("cases"));
+        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +0 \| +1 \| +0 \|.*failed: cases/kind/bad.*exit 1", Check("cases"));
         File.WriteAllText(_directory.File("fixed"), "");
-        Assert.Matches(@"(?s)\| cases +\| +2 \| +2 \| +0 \| +0 \|.*exit 0", Check("cases"));
+        Assert.Matches(@"(?s)\| cases +\| +2 \| +2 \| +0 \| +0 \| +0 \|.*exit 0", Check("cases"));
         Assert.Equal(["bad", "good", "bad"], Runs);
         Check("--again cases/kind/good");
         Assert.Equal(["bad", "good", "bad", "good"], Runs);
@@ -31,7 +31,19 @@ public sealed class ReleaseCheckTests : IDisposable
     public void A_step_that_has_not_run_does_not_count_as_passed()
     {
         Assert.Contains("exit 0", Check("'cases/*/g*'"), StringComparison.Ordinal);
-        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +0 \| +1 \|.*exit 1", Check("--table cases"));
+        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +0 \| +0 \| +1 \|.*exit 1", Check("--table cases"));
+        Assert.Equal(["good"], Runs);
+    }
+
+    [Fact]
+    public void A_step_that_passed_on_another_product_is_repeated_once()
+    {
+        Directory.CreateDirectory(_directory.File("results"));
+        File.WriteAllText(_directory.File("results/results.tsv"),
+            "cases/kind/bad\tpassed\t1\t00000000\ncases/kind/good\tpassed\t1\t00000000\n");
+        Assert.Matches(@"(?s)\| cases +\| +2 \| +0 \| +2 \| +0 \| +0 \|.*exit 1", Check("--table cases"));
+        Check("cases/kind/good");
+        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +1 \| +0 \| +0 \|.*exit 0", Check("cases/kind/good"));
         Assert.Equal(["good"], Runs);
     }
 
