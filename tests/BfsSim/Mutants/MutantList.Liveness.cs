@@ -82,6 +82,12 @@ public static partial class MutantList
         {
             Test = "PlausibleNumberTests.A_liar_s_entry_in_p_does_not_stall_a_cold_restart",
         },
+        new("doubt-keeps-transfer", "a replica in doubt keeps the transfer of a view's start", "agreement.md",
+            Engine("ViewChange/ViewStart"), "isRetained && !machine.IsInDoubt", "isRetained")
+        {
+            Test = "PlausibleNumberTests."
+                + "A_new_primary_abandons_the_transfer_of_a_retained_checkpoint_unless_it_is_in_doubt",
+        },
         new("forced-primary", "a forced primary leaves out no VIEW-CHANGE", "agreement.md",
             Engine("ViewChange/ViewStart"), "core.Marks.Low || core.Mode.BelievesAnyOne", "core.Marks.Low")
         {

@@ -27,6 +27,11 @@ public static partial class MutantList
         {
             Test = "GrowingFileTests.A_read_of_the_last_page_includes_an_append_that_has_overtaken_it",
         },
+        new("endless-read", "appends cannot hold a reader for ever", "client-cache.md",
+            $"{FuseFiles}DataRequests.cs", "request.Abandoned || attempt == MaxReadAttempts", "request.Abandoned")
+        {
+            Test = "GrowingFileTests.A_read_ends_although_appends_keep_overtaking_it",
+        },
         new("unlock-keeps-dirty-pages", "an unlock writes mapped pages back", LockGuarantee,
             $"{FuseFiles}LockRequests.cs", "await files.BeforeUnlockAsync(file, wanted.Owner);", ""),
         new("old-content", "after an open or a lock, content counts only if it is confirmed", OpenGuarantee,

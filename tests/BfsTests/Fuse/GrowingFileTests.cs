@@ -11,9 +11,16 @@ namespace BfsTests.Fuse;
 public sealed class GrowingFileTests : IDisposable
 {
     private const ulong ReadId = 1000;
+
+    /// <summary>The file is too large to come with its open.</summary>
+    private const ulong Offset = 64 << 20;
     private const uint Appending = WriteOnly | OpenFlagBits.Append;
 
     private readonly KernelMount _mount = new();
+
+    /// <summary>The data that the read has returned; null until then.</summary>
+    private string? Reply => _mount.Kernel.Sent.Where(sent => MemoryMarshal.Read<FuseOutHeader>(sent).Unique == ReadId)
+        .Select(sent => Encoding.UTF8.GetString(sent.AsSpan(Marshal.SizeOf<FuseOutHeader>()))).SingleOrDefault();
 
     public void Dispose() => _mount.Dispose();
 
@@ -27,10 +34,33 @@ public sealed class GrowingFileTests : IDisposable
     public void A_read_that_bypasses_the_pages_is_not_repeated() =>
         Assert.Equal("old", ReadDuringAppend("old", FuseConstants.ReadLockOwner));
 
-    private string ReadDuringAppend(string former, uint readFlags)
+    [Fact]
+    public void A_read_ends_although_appends_keep_overtaking_it()
     {
-        // Too large to come with its open.
-        const ulong Offset = 64 << 20;
+        const int MaxAppends = 200;
+        (ulong node, FuseWriteIn append) = BeginRead("old", readFlags: 0);
+        int appends = 0;
+        for (; Reply is null && appends < MaxAppends; appends++)
+        {
+            append.Offset = Offset + 3 + (3 * (ulong)appends);
+            Overtake(node, append);
+            _mount.Drive.Own.Advance(new SimRandom(1));
+        }
+
+        Assert.InRange(appends, 2, MaxAppends - 1);
+        Assert.Matches("^old(new)+$", Reply);
+    }
+
+    private string? ReadDuringAppend(string former, uint readFlags)
+    {
+        (ulong node, FuseWriteIn append) = BeginRead(former, readFlags);
+        Overtake(node, append);
+        _mount.Kernel.Settle();
+        return Reply;
+    }
+
+    private (ulong Node, FuseWriteIn Append) BeginRead(string former, uint readFlags)
+    {
         _mount.WriteElsewhere(_mount.MakeElsewhere(Root, "log"), Offset, former);
         ulong node = _mount.LookUp(Root, "log");
         _mount.Reply<FuseAttrOut>(FuseOpcode.SetAttr, node,
@@ -43,12 +73,15 @@ public sealed class GrowingFileTests : IDisposable
         _mount.Drive.Own.IsCutOff = true;
 
         _mount.Kernel.Receive(Message(FuseOpcode.Read, node, ReadId, Bytes(read)));
-        // The replicas execute the read, and its result is late.
-        _mount.Drive.Own.Advance(new SimRandom(1));
-        _mount.Kernel.Receive(Message(FuseOpcode.Write, node, ReadId + 2, [.. Bytes(append), .. "new"u8]));
-        _mount.Kernel.Settle();
+        return (node, append);
+    }
 
-        byte[] reply = _mount.Kernel.Sent.Single(sent => MemoryMarshal.Read<FuseOutHeader>(sent).Unique == ReadId);
-        return Encoding.UTF8.GetString(reply.AsSpan(Marshal.SizeOf<FuseOutHeader>()));
+    /// <summary>The replicas execute the read, and an append completes before its result arrives.</summary>
+    private void Overtake(ulong node, FuseWriteIn append)
+    {
+        _mount.Drive.Own.Advance(new SimRandom(1));
+        _mount.Drive.Own.IsCutOff = false;
+        _mount.Kernel.Receive(Message(FuseOpcode.Write, node, 2 * append.Offset, [.. Bytes(append), .. "new"u8]));
+        _mount.Drive.Own.IsCutOff = true;
     }
 }

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
@@ -99,7 +98,7 @@ public sealed class LeftOutTransferTests
         using var a = new AdministeredCluster(Period);
         BeginTransfer(a, losesPower: false);
         EnterEarlierView(a, keepsBatches: true);
-        Assert.True(PartsOf(a.Replicas[3]).Machine.IsInDoubt);
+        Assert.True(a.Replicas[3].Parts().Machine.IsInDoubt);
         // Without an image, the restarted replica would fetch the checkpoint again.
         a.SaveImage(3);
         a.Cluster.Filter = (_, _, m) => !m.Is(MessageTag.Fetch)
@@ -110,7 +109,7 @@ public sealed class LeftOutTransferTests
         a.Cluster.Filter = (to, _, m) => to != 3 || !m.Is(MessageTag.Checkpoint);
         a.Restart(3);
         // Progress alone proves nothing, because the next view or checkpoint ends a doubt too.
-        Assert.False(PartsOf(a.Replicas[3]).Machine.IsInDoubt);
+        Assert.False(a.Replicas[3].Parts().Machine.IsInDoubt);
         Assert.Equal(counter + 1, a.Add(client: 1));
         Until(a, () => a.CounterAt(3) == counter + 1);
     }
@@ -258,9 +257,6 @@ public sealed class LeftOutTransferTests
         Assert.True(a.Add(client: 1) == 2, a.ToString());
         Assert.Equal(2, a.CounterAt(3));
     }
-
-    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_parts")]
-    private static extern ref ReplicaComponents PartsOf(Replica replica);
 
     private static bool IsCatchUp(byte[] message) =>
         message.Tag() is MessageTag.Checkpoint or MessageTag.Fetch or MessageTag.Committed;

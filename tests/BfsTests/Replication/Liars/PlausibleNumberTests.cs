@@ -60,6 +60,36 @@ public sealed class PlausibleNumberTests
         Assert.Equal(9, cluster.Add(maxMicros: 120_000_000));
     }
 
+    /// <summary>Nothing executes in doubt, so retained batches cannot replace the pages that were fetched.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_new_primary_abandons_the_transfer_of_a_retained_checkpoint_unless_it_is_in_doubt(bool isInDoubt)
+    {
+        var events = new AbandonedTransfers();
+        using InMemoryCluster cluster = WithUnstableCheckpoint(events: events);
+        bool isFetching = false;
+        int? abandoned = null;
+        LieInEveryView(cluster, (to, from, m) =>
+        {
+            if (!isFetching && cluster.Replicas[1].TransferTarget.Value == 8)
+            {
+                isFetching = true;
+                cluster.Replicas[1].Parts().Machine.IsInDoubt = isInDoubt;
+            }
+            if (isFetching && cluster.Replicas[1].ViewActive)
+            {
+                abandoned ??= events.Count;
+            }
+            return isFetching || to != 1 || from != 2 || !m.Is(MessageTag.ViewChange);
+        });
+
+        Array.ForEach([1, 2, 3], replica => cluster.Restart(replica, silently: true));
+        cluster.Pass(10_000_000);
+
+        Assert.Equal(isInDoubt ? 0 : 1, abandoned);
+    }
+
     /// <summary>The invented message stands for a survivor's: the primary cannot tell them apart.</summary>
     [Theory]
     [InlineData(false)]
@@ -187,9 +217,9 @@ public sealed class PlausibleNumberTests
             reply.AsSpan(^MessageHeader.TagBytes));
     }
 
-    private static InMemoryCluster WithUnstableCheckpoint(int version = 1)
+    private static InMemoryCluster WithUnstableCheckpoint(int version = 1, IReplicaEvents? events = null)
     {
-        InMemoryCluster cluster = NewCluster(version: version);
+        InMemoryCluster cluster = NewCluster(version: version, events: events);
         cluster.Filter = (_, _, m) => !m.Is(MessageTag.Checkpoint);
         for (int i = 0; i < 8; i++)
         {
@@ -242,6 +272,14 @@ public sealed class PlausibleNumberTests
         ViewChange.TryParse(message, cluster.Config, out ViewChange left) && left.PreparedCount == 1
         && left.Prepared(0).Seq.Value == prepared;
 
-    private static InMemoryCluster NewCluster(int n = 4, int version = 1) =>
-        new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 }, n, speaks: version).Start();
+    private static InMemoryCluster NewCluster(int n = 4, int version = 1, IReplicaEvents? events = null) =>
+        new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 }, n, speaks: version,
+            events: events is null ? null : (_, _) => events).Start();
+
+    private sealed class AbandonedTransfers : IReplicaEvents
+    {
+        public int Count { get; private set; }
+
+        public void StateTransferAbandoned(SeqNum checkpoint) => Count++;
+    }
 }
