@@ -27,6 +27,7 @@ public sealed partial class GuardedCommandTests : ClusterTest
         ADryRunChangesNothing();
         TheLoserOfARaceIsTold();
         ASecondReplicaIsTakenOutOnlyByForce();
+        WithdrawnInvitationsAreReported();
         (string ben, string cleo) = TwoOfThreeMustSign();
         ProposalsStayValidBesideEachOther(ben);
         AKeyIsHandedOver(ben, cleo);
@@ -98,6 +99,16 @@ public sealed partial class GuardedCommandTests : ClusterTest
         Bfs("cluster", "start");
         Succeeds(Home, $"sign --yes {ProposalIn(timedOut)}");
         RequireSettledKey(place);
+    }
+
+    private void WithdrawnInvitationsAreReported()
+    {
+        const string Warning = "has withdrawn all open invitations";
+        Succeeds(Home, "client invite --name runner --uses 5");
+        Assert.Contains(Warning, Run(Home, "administrator rotate").Error, StringComparison.Ordinal);
+        CommandResult again = Run(Home, "administrator rotate");
+        again.Succeeded();
+        Assert.DoesNotContain(Warning, again.Error, StringComparison.Ordinal);
     }
 
     private (string Ben, string Cleo) TwoOfThreeMustSign()

@@ -321,7 +321,14 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         }
         foreach (Step step in steps)
         {
+            bool withdraws = step.Change.Kind == ChangeKind.Administrators
+                && Members.Invitations.Any(invitation => !invitation.HasExpired(NowNanos));
             Submit(Proposal.Placed(step.Change, Members), sign, keyNote, isFirst: step == steps[0]);
+            if (withdraws)
+            {
+                Output.Warn("warning: the change of administrators has withdrawn all open invitations. Invite the "
+                    + "machines that have not joined yet again");
+            }
         }
         PendingKeys.SettleConfirmed(directory, Members);
         if (pending is not null && File.Exists(pending))
