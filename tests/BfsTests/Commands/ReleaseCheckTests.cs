@@ -19,7 +19,8 @@ public sealed class ReleaseCheckTests : IDisposable
     [Fact]
     public void A_second_run_repeats_only_what_has_failed()
     {
-        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +0 \| +1 \| +0 \|.*failed: cases/kind/bad.*exit 1", Check("cases"));
+        Assert.Matches(@"(?s)\| cases +\| +2 \| +1 \| +0 \| +1 \| +0 \|.*failed: cases/kind/bad.*exit 1",
+            Check("cases"));
         File.WriteAllText(_directory.File("fixed"), "");
         Assert.Matches(@"(?s)\| cases +\| +2 \| +2 \| +0 \| +0 \| +0 \|.*exit 0", Check("cases"));
         Assert.Equal(["bad", "good", "bad"], Runs);
