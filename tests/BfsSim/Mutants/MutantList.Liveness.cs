@@ -88,6 +88,11 @@ public static partial class MutantList
             Test = "PlausibleNumberTests."
                 + "A_new_primary_abandons_the_transfer_of_a_retained_checkpoint_unless_it_is_in_doubt",
         },
+        new("legacy-for-good", "a peer that sends plain messages is pinged again after each new key", "transport.md",
+            "BfsCore/Hosting/Net/Channels/Channels.cs", "peer is { IsLegacy: true, WasRetested: false }", "now < 0")
+        {
+            Test = "ChannelTests.Peers_that_took_each_other_for_old_return_to_sealed_packets",
+        },
         new("forced-primary", "a forced primary leaves out no VIEW-CHANGE", "agreement.md",
             Engine("ViewChange/ViewStart"), "core.Marks.Low || core.Mode.BelievesAnyOne", "core.Marks.Low")
         {

@@ -54,6 +54,19 @@ public sealed class ChannelTests
             A.UseSecret(0, 1, chosenHere: false, counter, other);
         }
 
+        /// <summary>Each gets a plain message in the other's name, before any sealed packet.</summary>
+        public void MistakeEachOtherForOld()
+        {
+            _beforeB.SendTo(Message(64, 1), new IPEndPoint(IPAddress.Loopback, _portA));
+            _beforeA.SendTo(Message(64, 2), new IPEndPoint(IPAddress.Loopback, _portB));
+            Assert.True(SpinWait.SpinUntil(() =>
+            {
+                A.Receive(new Inbox(AtA));
+                B.Receive(new Inbox(AtB));
+                return AtA.Count > 0 && AtB.Count > 0;
+            }, millisecondsTimeout: 60_000));
+        }
+
         /// <summary>Lets both work until there is what is wanted, or a minute has passed.</summary>
         public void Run(Func<bool> done)
         {
@@ -165,6 +178,31 @@ public sealed class ChannelTests
         pair.A.SendToReplica(new ReplicaId(1), Message(9_000, 3));
         pair.Run(() => pair.AtB.Any(m => m.Length == 9_000));
         Assert.Contains(pair.AtB, m => m.Length == 9_000);
+    }
+
+    /// <summary>Plain datagrams are readable, and do not pass an MTU black hole.</summary>
+    [Theory]
+    [InlineData(Encryption.Never, false)]
+    [InlineData(Encryption.Auto, true)]
+    public void Peers_that_took_each_other_for_old_return_to_sealed_packets(Encryption encryption, bool losesFirstPing)
+    {
+        using var pair = new Pair(encryption) { Loss = losesFirstPing ? 1 : 0 };
+        pair.MistakeEachOtherForOld();
+        if (losesFirstPing)
+        {
+            pair.Run(() => pair.Seen.Count >= 2);
+            pair.Loss = 0;
+            pair.ChangeKeys(2);
+        }
+        int before = pair.Seen.Count;
+        // The pings, and their acknowledgments.
+        pair.Run(() => pair.Seen.Count >= before + 4);
+
+        pair.A.SendToReplica(new ReplicaId(1), Message(9_000, 3));
+        pair.B.SendToReplica(new ReplicaId(0), Message(9_000, 4));
+        pair.Run(() => pair.AtA.Count > 1 && pair.AtB.Count > 1);
+        Assert.Equal((9_000, 9_000), (pair.AtA[^1].Length, pair.AtB[^1].Length));
+        Assert.All(pair.Seen, datagram => Assert.True(SealedPacket.Is(datagram)));
     }
 
     /// <summary>Whoever sees datagrams may repeat and change them: nobody takes them for new ones.</summary>

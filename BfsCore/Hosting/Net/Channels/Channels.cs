@@ -68,6 +68,9 @@ internal sealed class Channels : IDisposable
         /// <summary>Its version knows no sealed packets.</summary>
         public bool IsLegacy;
 
+        /// <summary>Whether it was pinged as a legacy peer since the last new key.</summary>
+        public bool WasRetested;
+
         /// <summary>Of a client's counters: see <see cref="ClientCounters"/>.</summary>
         public ulong Mark;
 
@@ -146,7 +149,9 @@ internal sealed class Channels : IDisposable
             Bind(self, principal, former.Channel.Address, former.Channel.Source);
             _peers[place]!.Mark = ClientCounters.MarkOf(counter);
         }
-        _peers[place]!.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
+        Peer peer = _peers[place]!;
+        peer.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
+        peer.WasRetested = false;
     }
 
     /// <summary>Notes a message for all replicas: a NEW-KEY is retransmitted to those that may lack it.</summary>
@@ -317,6 +322,12 @@ internal sealed class Channels : IDisposable
             if (now >= peer.ProbeMicros && peer.NeedsProbe)
             {
                 Probe(peer, now);
+            }
+            else if (peer is { IsLegacy: true, WasRetested: false })
+            {
+                // It may only have lacked a key. Each side's plain messages would then keep the other in its mistake.
+                peer.WasRetested = true;
+                peer.Channel.Ping(_socket, _receiveWindow, now);
             }
         }
         for (bool more = true; more;)
