@@ -25,12 +25,12 @@ internal static class SimProfiles
         CrashOnlyReadsName = "crash-only-reads", CrashOnlyMountsName = "crash-only-mounts", BulkName = "bulk";
 
     public const string OutagesName = "outages", RevokerName = "revoker", TransfersName = "transfers",
-        ChunksName = "chunks", PlacesName = "places";
+        ChunksName = "chunks", PlacesName = "places", EncryptionName = "encryption";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
     public static IEnumerable<string> Names =>
         [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, CrashOnlyMountsName, BulkName,
-            OutagesName, TransfersName, ChunksName, PlacesName];
+            OutagesName, TransfersName, ChunksName, PlacesName, EncryptionName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
@@ -48,6 +48,8 @@ internal static class SimProfiles
             tolerates: seed % 5 == 0 ? FaultModel.Crashes : FaultModel.Byzantine, chunks: true),
         PlacesName => new Combined.CombinedSimulation(seed, transfers: seed % 7 == 3, chunks: seed % 4 == 2,
             tolerates: seed % 9 == 0 ? FaultModel.Crashes : FaultModel.Byzantine, places: true),
+        EncryptionName => new Combined.CombinedSimulation(seed, transfers: seed % 7 == 3,
+            tolerates: seed % 9 == 0 ? FaultModel.Crashes : FaultModel.Byzantine, encryption: true),
         MountsName => new Mounts.MountSimulation(seed),
         CrashOnlyMountsName => new Mounts.MountSimulation(seed, FaultModel.Crashes),
         _ => Simulate(seed, profile is null ? null : All[profile]),

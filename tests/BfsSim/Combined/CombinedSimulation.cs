@@ -19,7 +19,7 @@ internal sealed class CombinedSimulation : ISimulation
     private const long PollMicros = 50_000;
     private const long DiskReportMicros = 1_000_000;
     private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3, BulkStream = 4, TransferStream = 5;
-    private const long ChunkStream = 6, PlaceStream = 7;
+    private const long ChunkStream = 6, PlaceStream = 7, KeyStream = 8, EncryptionStream = 9;
 
     private readonly long _seed;
     private readonly SimRandom _random;
@@ -30,6 +30,7 @@ internal sealed class CombinedSimulation : ISimulation
     private readonly ChainNemesis _chainNemesis;
     private readonly SnapshotNemesis _snapshotNemesis;
     private readonly ChunkNemesis? _chunkNemesis;
+    private readonly SharedKeys? _keys;
     private readonly VerdictChecker _verdicts;
     private readonly int _firstVersion;
     private readonly bool _hasHolders;
@@ -49,9 +50,11 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="transfers">Makes the state larger, and aims faults at its transfers.</param>
     /// <param name="chunks">Whether clients store chunks; null: in every 13th seed that may have every feature.</param>
     /// <param name="places">Whether a place is reused; null: in every fifth seed that has extended changes.</param>
+    /// <param name="encryption">Whether a directory is encrypted; null: in three of eleven seeds.</param>
     public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true,
         bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine, bool? bulk = null,
-        bool outages = false, bool transfers = false, bool? chunks = null, bool? places = null)
+        bool outages = false, bool transfers = false, bool? chunks = null, bool? places = null,
+        bool? encryption = null)
     {
         (_seed, _random, _hasTransfers) = (seed, new SimRandom((ulong)seed), transfers);
         _hasHolders = holders && seed % 3 == 0;
@@ -63,6 +66,8 @@ internal sealed class CombinedSimulation : ISimulation
         }
         _isCrashOnly = tolerates == FaultModel.Crashes;
         _hasChunks = chunks ?? (seed % 13 == 5 && !slowLinks && !outages && !_isCrashOnly);
+        bool isEncrypted = encryption ?? (seed % 11 is 0 or 7 or 8 && !slowLinks && !outages);
+        _keys = isEncrypted ? new SharedKeys(SimRandom.For(seed, KeyStream)) : null;
         if (_isCrashOnly)
         {
             // Such a cluster begins with the latest version.
@@ -91,7 +96,7 @@ internal sealed class CombinedSimulation : ISimulation
         _world = new World(slowLinks ? WithLargeValues(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks,
             _enabled.HasExtended ? ChainNemesis.DrawFounders(_firstVersion, chainRandom) : null, _hasHolders,
             _enabled.HasSnapshots, _hasBulk, hasBallast: transfers,
-            _hasChunks ? ChunkNemesis.DrawLayout(tolerates, chunkRandom) : null);
+            _hasChunks ? ChunkNemesis.DrawLayout(tolerates, chunkRandom) : null, _keys);
         _verdicts = new VerdictChecker(_world);
         _fleet = new Fleet(_world, _random.Fork());
         _nemesis = new Nemesis(_world, _fleet, _enabled, _random.Fork());
@@ -135,6 +140,10 @@ internal sealed class CombinedSimulation : ISimulation
         if (_hasPlaces)
         {
             new PlaceNemesis(_world, _nemesis, SimRandom.For(_seed, PlaceStream)).Begin();
+        }
+        if (_keys is not null)
+        {
+            new EncryptionNemesis(_world, _nemesis, _keys, SimRandom.For(_seed, EncryptionStream)).Begin();
         }
         _world.SlowLinks?.Schedule(_random.Fork());
         _world.Run(_world.Options.HealMicros);
@@ -184,7 +193,8 @@ internal sealed class CombinedSimulation : ISimulation
         int operations = _random.Between(30, 120) + (_hasHolders ? 300 : extra);
         return options with
         {
-            Files = options.Files || _hasHolders || _hasBulk || _hasChunks || _enabled.HasSnapshots,
+            Files = options.Files || _hasHolders || _hasBulk || _hasChunks || _enabled.HasSnapshots
+                || _keys is not null,
             Tolerates = _isCrashOnly ? FaultModel.Crashes : FaultModel.Byzantine,
             Replicas = _isCrashOnly ? _random.Choose(3, 3, 5) : DrawByzantineReplicas(),
             Clients = clients,

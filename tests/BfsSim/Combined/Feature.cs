@@ -70,6 +70,9 @@ internal enum Feature
     /// <summary>A state transfer saves a partial state. It follows from the other features.</summary>
     PartialTransfer,
 
+    /// <summary>A client writes a block in an encrypted directory. The seed enables it.</summary>
+    Encryption,
+
     /// <summary>A correct client stores and attaches a chunk. The seed enables it.</summary>
     ChunkWrite,
 

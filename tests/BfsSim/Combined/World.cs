@@ -47,6 +47,7 @@ internal sealed class World : IDisposable
     private readonly ClaimChecker _claims;
     private readonly Holders? _holders;
     private readonly SnapshotLedger? _snapshots;
+    private readonly EncryptionChecker? _encryption;
 
     /// <param name="founders">Null: one administrator who makes basic changes only, which need no real keys.</param>
     /// <param name="hasHolders">The clients of the file service hold partial delegations.</param>
@@ -54,9 +55,11 @@ internal sealed class World : IDisposable
     /// <param name="hasBulk">Clients write in bulk, the lying one too.</param>
     /// <param name="hasBallast">See <see cref="BallastService"/>; transfers may also be slow then.</param>
     /// <param name="data">The founding layout; null if the replicas have no chunk stores.</param>
+    /// <param name="keys">Null if no directory gets encrypted.</param>
     public World(SimOptions options, SimRandom random, bool slowLinks, Administrators? founders, bool hasHolders,
-        bool hasSnapshots, bool hasBulk, bool hasBallast, DataLayout? data)
+        bool hasSnapshots, bool hasBulk, bool hasBallast, DataLayout? data, SharedKeys? keys = null)
     {
+        _encryption = keys is null ? null : new EncryptionChecker(Ledger, keys);
         Chunks = data is null ? null : new ChunkChecker(this);
         BulkFiles = hasBulk ? [] : null;
         _snapshots = hasSnapshots ? new SnapshotLedger(Ledger, Tally) : null;
@@ -316,6 +319,7 @@ internal sealed class World : IDisposable
             Executions.Executing(replica, entry);
             _claims.Executed(entry);
             _snapshots?.Executed(replica, entry, context, operation, result);
+            _encryption?.Executed(entry, _files[replica], operation);
             Chunks?.Executed(entry, _files[replica]);
             if (Machines[replica].IsTrusted)
             {

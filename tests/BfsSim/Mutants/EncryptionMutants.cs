@@ -44,6 +44,17 @@ internal static class EncryptionMutants
         {
             Test = RefusalTest,
         },
+        new("encrypted-hole", "replicas refuse a hole in a part of an encrypted block", Replicas, Rules,
+            "!file.IsRegular || IsAligned(offset)", "true")
+        {
+            Profile = SimProfiles.EncryptionName,
+        },
+        new("block-version", "a block is replaced only in the version that its writer saw", "encryption.md, Writing",
+            "BfsReplica/Snfsd/Operations/BlockOperation.cs",
+            "VersionAt(inode, index) != VersionOf(conditions.Bytes(16))", "conditions.Bytes(16).IsEmpty")
+        {
+            Profile = SimProfiles.EncryptionName,
+        },
         new("keyring-root", "a keyring opens only at the root whose identity its first key gives",
             "encryption.md, Marks", "BfsCore/FileEncryption/Keyring.cs",
             "|| !key.RootMark(layout.RecoveryPublicKey).IsAlike(root)", "")

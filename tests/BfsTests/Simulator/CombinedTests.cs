@@ -1,5 +1,6 @@
 using BfsSim;
 using BfsSim.Combined;
+using BfsSim.Services;
 
 namespace BfsTests.Simulator;
 
@@ -112,6 +113,19 @@ public sealed class CombinedTests(ITestOutputHelper output)
         for (int seed = 1; seed <= MaxSeeds && missing.Length > 0; seed++)
         {
             Tally tally = Run(seed, SimProfiles.PlacesName).Tally;
+            missing = Array.FindAll(missing, what => tally[what] == 0);
+        }
+        Assert.Empty(missing);
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void Seeds_of_encryption_race_for_blocks_change_keys_and_refuse_plaintext()
+    {
+        string[] missing = [.. EncryptedWorkload.Events];
+        for (int seed = 1; seed <= MaxSeeds && missing.Length > 0; seed++)
+        {
+            Tally tally = Run(seed, SimProfiles.EncryptionName).Tally;
             missing = Array.FindAll(missing, what => tally[what] == 0);
         }
         Assert.Empty(missing);

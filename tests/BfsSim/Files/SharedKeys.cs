@@ -1,0 +1,31 @@
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsSim.Services;
+
+/// <summary>All keys that the encrypted directories of a run can get, and the keyrings that add them in turn.</summary>
+internal sealed class SharedKeys
+{
+    public const int Count = 4;
+
+    private readonly List<Keyring> _keyrings = [];
+
+    public SharedKeys(SimRandom random)
+    {
+        DirectoryKey[] keys = [.. Enumerable.Range(1, Count).Select(number => DirectoryKey.Generate(number, random))];
+        using var recovery = RecoveryKey.Generate(random).CreatePair();
+        _keyrings.Add(Keyring.Create(keys[0], recovery.PublicKey, []));
+        for (int known = 1; known < Count; known++)
+        {
+            _keyrings.Add(_keyrings[^1].WithKey(new KeyChain(keys[..known]), keys[known], []));
+        }
+        Chain = new KeyChain(keys);
+        RootMark = keys[0].RootMark(recovery.PublicKey);
+    }
+
+    public KeyChain Chain { get; }
+
+    public EncryptionMark RootMark { get; }
+
+    public ReadOnlySpan<byte> KeyringWith(int keys) => _keyrings[keys - 1].Bytes;
+}
