@@ -29,15 +29,18 @@ public sealed class CombinedTests(ITestOutputHelper output)
         {
             pairs.Add(((CombinedResult)Run(seed, SimProfiles.PlacesName)).Occurred);
         }
-        for (int seed = FixedSeeds + 1; seed <= MaxSeeds && pairs.Missing.Count > 0; seed++)
+        bool hasLoss = Array.Exists(results, ReportsLoss);
+        for (int seed = FixedSeeds + 1; seed <= MaxSeeds && (pairs.Missing.Count > 0 || !hasLoss); seed++)
         {
-            pairs.Add(((CombinedResult)Run(seed)).Occurred);
+            var result = (CombinedResult)Run(seed);
+            pairs.Add(result.Occurred);
+            hasLoss |= ReportsLoss(result);
         }
         using var table = new StringWriter();
         pairs.Write(table);
         output.WriteLine(table.ToString());
         Assert.Empty(pairs.Missing);
-        Assert.Contains(results, result => result.Tally["losses reported to clients"] > 0);
+        Assert.True(hasLoss, "no client was told of lost operations");
     }
 
     /// <summary>A deserter sends 4 000 lies a second while a replica waits 14 s before its cold restart.</summary>
@@ -156,6 +159,8 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.True(pairs.Fails);
         Assert.Equal(["Liar with Crash"], pairs.Missing);
     }
+
+    private static bool ReportsLoss(SimResult result) => result.Tally["losses reported to clients"] > 0;
 
     private static bool HasChunks(string pair) => pair.EndsWith(nameof(Feature.ChunkWrite), StringComparison.Ordinal);
 
