@@ -66,7 +66,7 @@ internal sealed class CombinedSimulation : ISimulation
         }
         _isCrashOnly = tolerates == FaultModel.Crashes;
         _hasChunks = chunks ?? (seed % 13 == 5 && !slowLinks && !outages && !_isCrashOnly);
-        bool isEncrypted = encryption ?? (seed % 11 is 0 or 7 or 8 && !slowLinks && !outages);
+        bool isEncrypted = encryption ?? (seed % 11 is 0 or 7 or 8 && !outages);
         _keys = isEncrypted ? new SharedKeys(SimRandom.For(seed, KeyStream)) : null;
         if (_isCrashOnly)
         {
