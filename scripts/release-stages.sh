@@ -62,14 +62,25 @@ with_packages() {
 # built COMMAND...: for a command that does not build.
 built() { build_if_needed && "$@"; }
 
+# on_oldest_kernel CLASS...
+on_oldest_kernel() {
+  local name filter=(-trait- Category=Long)
+  for name in "$@"; do filter+=(-class "*.$name"); done
+  scripts/kernel-trial.sh -- "${filter[@]}"
+}
+
 stage_trials() {
-  local name
+  local name batch
   for name in package systemd; do
     step $name with_packages scripts/$name-trial.sh
   done
-  for name in privacy succession wine arm64 network kernel; do
+  for name in privacy succession wine arm64 network; do
     step $name built scripts/$name-trial.sh
   done
+  # This trial takes hours, so it has several steps.
+  while read -r -a batch; do
+    step "kernel-${batch[0]}..${batch[-1]}" on_oldest_kernel "${batch[@]}"
+  done < <(grep -rhoP --include='*.cs' 'class \K\w+Tests\b' tests/BfsMountedTests | LC_ALL=C sort -u | xargs -n 5)
   step power-failures env BFS_TEST_POWER_FAILURES=20 ./test.sh --long --filter PowerLossTests
   for name in btrfs xfs; do
     step full-$name env BFS_TEST_FILE_SYSTEM=$name ./test.sh --long --filter FullDiskTests
