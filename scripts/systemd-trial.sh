@@ -101,7 +101,8 @@ check_and_rescue() {
   doc 'bfs rescue /mnt/old-disk/*' "$has_file"
   doc 'bfs rescue /mnt/a/*' "$has_file"
   doc 'bfs rescue 2 --snapshot *' "$has_file"
-  doc 'bfs rescue 2 --output - *' 'cd; mkdir restored; {}; grep kept restored/file'
+  doc 'mkdir restored' 'cd; {}'
+  doc 'bfs rescue 2 --output - *' 'cd; {}; grep kept restored/file'
   check 'bfs rescue 2 --output - 2>~/printed >/dev/null; grep -o -m1 "batch [0-9][0-9]*" ~/printed | cut -d" " -f2 >~/batch'
   doc 'bfs fsck DIR --through BATCH' 'bfs fsck /mnt/old-disk/replica-2 --through $(head -1 ~/batch)'
   check 'sudo rm -r /mnt/old-disk /mnt/a /mnt/c ~/restored'
