@@ -9,7 +9,6 @@ internal static class EncryptionMutants
     private const string Rules = "BfsReplica/Snfsd/Access/EncryptionRules.cs";
     private const string Keyrings = "BfsClient/Mount/Vfs/KeyringOperations.cs";
     private const string BlockTest = "FormatTests.A_block_decrypts_only_unchanged_and_in_its_place";
-    private const string RefusalTest = "EncryptedNameTests.The_replicas_refuse_the_operations_of_an_earlier_release";
 
     public static Mutant[] All { get; } =
     [
@@ -31,18 +30,18 @@ internal static class EncryptionMutants
         new("plaintext-write", "replicas refuse plaintext for an encrypted file", Replicas, Rules,
             "(hasBlocks && IsAligned(offset)", "(IsAligned(offset)")
         {
-            Test = RefusalTest,
+            Test = "EncryptedNameTests.The_replicas_refuse_the_operations_of_an_earlier_release",
         },
         new("plaintext-name", "replicas accept new names only under a directory's present key", Replicas, Rules,
             "StoredName.KeyOf(name) == directory.Encryption.Key", "true")
         {
-            Test = RefusalTest,
+            Profile = SimProfiles.EncryptionName,
         },
         new("encrypted-boundary", "replicas refuse a move into or out of an encrypted directory", Replicas,
             "BfsReplica/Snfsd/Operations/RenameOperation.cs",
             "if (!from.Encryption.SharesKeysWith(to.Encryption)) { return Errno.EXDEV; }", "")
         {
-            Test = RefusalTest,
+            Profile = SimProfiles.EncryptionName,
         },
         new("encrypted-hole", "replicas refuse a hole in a part of an encrypted block", Replicas, Rules,
             "!file.IsRegular || IsAligned(offset)", "true")
@@ -76,6 +75,11 @@ internal static class EncryptionMutants
             "BfsCore/FileProtocol/KeyringLayout.cs", "History.StartsWith(earlier.History)", "true")
         {
             Test = "FreshnessTests.A_restore_brings_no_earlier_key_back_into_use",
+        },
+        new("keyring-stale", "replicas refuse a keyring that is out of date", Replicas,
+            "BfsReplica/Snfsd/Operations/KeyOperations.cs", "isNext && keyring.Continues(present)", "true")
+        {
+            Profile = SimProfiles.EncryptionName,
         },
     ];
 }
