@@ -246,8 +246,10 @@ public sealed class MountedWorkTests : IDisposable
     {
         using MountedDrive first = new(_service[0], turns: 1);
         using MountedDrive second = new(_service[1], turns: 1);
+        // Earlier kernels drop the pages that munmap has only queued when the drive goes away.
+        int needsSync = Environment.OSVersion.Version < new Version(6, 16) ? 1 : 0;
         // From outside: a working directory on the drive would keep it busy.
-        MountedDrive.RunElsewhere($"cd /tmp; drive='{first.Directory}'\n" + """
+        MountedDrive.RunElsewhere($"cd /tmp; drive='{first.Directory}' sync={needsSync}\n" + """
             trap 'rm -f bfs-map-$$*' EXIT
             cat > bfs-map-$$.c <<'EOF'
             #include <fcntl.h>
@@ -262,10 +264,11 @@ public sealed class MountedWorkTests : IDisposable
               close(file);
               if (system(arguments[2]) != 0) return count;
               memset(memory, 'x', 3 * 4096);
+              if (NEEDS_SYNC && msync(memory, 3 * 4096, MS_SYNC) != 0) return 1;
               return munmap(memory, 3 * 4096);
             }
             EOF
-            gcc bfs-map-$$.c -o bfs-map-$$; ./bfs-map-$$ "$drive/f" "umount -l $drive"
+            gcc -DNEEDS_SYNC=$sync bfs-map-$$.c -o bfs-map-$$; ./bfs-map-$$ "$drive/f" "umount -l $drive"
             """);
         Assert.Equal("", first.Unmount());
         second.Run("test $(tr -d x < f | wc -c) = 0; test $(stat -c %s f) = 12288");
