@@ -127,7 +127,7 @@ write_file() { dd if="$scratch/data" of="$drive/file" bs=1M conv=fsync status=no
 read_file() { cmp -s "$scratch/data" "$drive/file"; }
 catch_up() { run_bfs status --wait $((4 * seconds + 30)) >/dev/null; }
 
-# Renewals of a lock must not wait behind minutes of uploads.
+# Renewals of a lock must not wait behind minutes of uploads, not even those of the locked file.
 keep_lock() {
   local other=$scratch/other file jobs rival
   mkdir -p "$other"
@@ -138,8 +138,8 @@ keep_lock() {
   flock --wait 60 "$other/lock" true &
   rival=$!
   slow_up $mount_host
-  for file in $(seq 16); do
-    dd if="$scratch/data" of="$drive/file$file" bs=1M status=none &
+  for file in lock file{1..15}; do
+    dd if="$scratch/data" of="$drive/$file" bs=1M status=none &
     jobs+=($!)
   done
   if wait $rival; then row locks "$rate" - - - - "LOCK LOST"; failed=1; else row locks "$rate" - - - - ok; fi

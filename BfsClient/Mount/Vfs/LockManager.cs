@@ -42,7 +42,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
             Errno status = await TryLockAsync(inode, wanted, call);
             if (status == Errno.ENOLCK)
             {
-                await renewer.SendAsync(l => l.IsUnsent && l.SentCount > l.Locks.Held.Count);
+                await renewer.SendAsync(l => l.IsUnsent && l.Sent.Held.Count > l.Locks.Held.Count);
                 status = await TryLockAsync(inode, wanted, call);
             }
             bool holds = locked.Locks.HasOwner(wanted.Owner, wanted.OfWhole);

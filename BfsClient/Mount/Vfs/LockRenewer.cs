@@ -62,17 +62,39 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         if (!_isRenewing)
         {
             _isRenewing = true;
-            await SendAsync(l => l.Locks.Held.Count > 0);
+            // Released locks too, until the writes under them have arrived.
+            await ForEachAsync(l => !l.IsIdle, RenewAsync);
             _isRenewing = false;
         }
     }
 
-    public async ValueTask SendAsync(Func<LockedFile, bool> which)
+    public ValueTask SendAsync(Func<LockedFile, bool> which) => ForEachAsync(which, SendAsync);
+
+    public async ValueTask SendAsync(OpenInode inode)
+    {
+        await leases.ResendAsync(inode);
+        // It may have been removed from the table meanwhile, and the file opened again.
+        if (open.Find(inode.Handle) == inode)
+        {
+            open.RemoveIfUnused(inode);
+        }
+    }
+
+    private async ValueTask RenewAsync(OpenInode inode)
+    {
+        if (!await leases.TryRenewAsync(inode) && !inode.Locked!.Exchange.IsHeld)
+        {
+            // Not awaited: it may wait for the queue, which the renewals of other files must not.
+            work.Start(SendAsync(inode));
+        }
+    }
+
+    private async ValueTask ForEachAsync(Func<LockedFile, bool> which, Func<OpenInode, ValueTask> send)
     {
         Queue<Task> inFlight = new();
         foreach (OpenInode inode in open.All.Where(n => n.Locked is { } locked && which(locked)).ToArray())
         {
-            inFlight.Enqueue(SendAsync(inode).AsTask());
+            inFlight.Enqueue(send(inode).AsTask());
             if (inFlight.Count == MaxRenewals)
             {
                 await inFlight.Dequeue();
@@ -81,16 +103,6 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         while (inFlight.TryDequeue(out Task? sending))
         {
             await sending;
-        }
-    }
-
-    public async ValueTask SendAsync(OpenInode inode)
-    {
-        await leases.RenewAsync(inode);
-        // It may have been removed from the table meanwhile, and the file opened again.
-        if (open.Find(inode.Handle) == inode)
-        {
-            open.RemoveIfUnused(inode);
         }
     }
 

@@ -114,12 +114,36 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     {
         LockedFile locked = file.Inode.Locked ?? file.Inode.BeginLocking(isDelegated: false, ctimeNanos: 0);
         locked.User ??= file;
-        return RenewAsync(file.Inode, isRecovery: true);
+        return ResendAsync(file.Inode, isRecovery: true);
+    }
+
+    /// <summary>
+    /// Renews the locks that the replicas have. A change of them may wait for the queue for longer than they last, so
+    /// the renewal overtakes both.
+    /// </summary>
+    /// <returns>False if <see cref="ResendAsync"/> is due: the renewal failed, or the locks are unsent.</returns>
+    public async ValueTask<bool> TryRenewAsync(OpenInode inode)
+    {
+        LockedFile locked = inode.Locked!;
+        await locked.InFlight.EnterAsync();
+        try
+        {
+            if (locked.IsLost || locked.Sent.Held.Count == 0)
+            {
+                return false;
+            }
+            LockReply reply = await TransmitAsync(inode, locked.Sent, new LockFence(locked.Serial, 0), isNew: false);
+            return reply.Status == Errno.Ok && !locked.IsUnsent;
+        }
+        finally
+        {
+            locked.InFlight.Exit();
+        }
     }
 
     /// <summary>Sends a file's current locks, or finds that they are lost.</summary>
     /// <param name="isRecovery">A rollback may have undone their last change.</param>
-    public async ValueTask<Errno> RenewAsync(OpenInode inode, bool isRecovery = false)
+    public async ValueTask<Errno> ResendAsync(OpenInode inode, bool isRecovery = false)
     {
         if (inode.Handle.IsOfSnapshot())
         {
@@ -162,7 +186,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
                 return status;
             }
             // The token may merely be stale: an unlock has overtaken the mutation, or a rollback undid the lock.
-            else if (await RenewAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
+            else if (await ResendAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
             {
                 break;
             }
@@ -180,7 +204,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             locked.DirtyPagesCtimeNanos = locked.CtimeNanos;
         }
         locked.Locks = next;
-        locked.IsUnsent = !inode.Handle.IsOfSnapshot() && (next.Held.Count > 0 || locked.SentCount > 0);
+        locked.IsUnsent = !inode.Handle.IsOfSnapshot() && (next.Held.Count > 0 || locked.Sent.Held.Count > 0);
         return Errno.Ok;
     }
 
@@ -248,8 +272,35 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     private async ValueTask<Errno> ClearAsync(OpenInode inode) =>
         (await SendAsync(inode, ProgramLocks.None, fence: default, isNew: false)).Status;
 
-    /// <param name="isNew">The set adds to what the replicas have, so earlier sets must not pass for it.</param>
+    /// <summary>Replaces the locks at the replicas, once these have the file's queued mutations.</summary>
     private async ValueTask<LockReply> SendAsync(OpenInode inode, ProgramLocks locks, LockFence fence, bool isNew)
+    {
+        LockedFile locked = inode.Locked!;
+        if (!rpc.IsFlushedFor(inode.Handle))
+        {
+            await rpc.FlushAsync();
+        }
+        await locked.InFlight.EnterAsync();
+        try
+        {
+            if (!isNew || locks.Held.Count == 0)
+            {
+                // Whatever the reply, renewals must not bring back what this set releases.
+                locked.Sent = locks;
+            }
+            LockReply reply = await TransmitAsync(inode, locks, fence, isNew);
+            // After an error, locks that are held are sent again with the next heartbeat.
+            locked.IsUnsent &= reply.Status != Errno.Ok && locked.Locks.Held.Count > 0;
+            return reply;
+        }
+        finally
+        {
+            locked.InFlight.Exit();
+        }
+    }
+
+    /// <param name="isNew">The set adds to what the replicas have, so earlier sets must not pass for it.</param>
+    private async ValueTask<LockReply> TransmitAsync(OpenInode inode, ProgramLocks locks, LockFence fence, bool isNew)
     {
         LockedFile locked = inode.Locked!;
         uint serial = isNew || locked.Serial == 0 ? _serial = Math.Max(1, unchecked(_serial + 1)) : locked.Serial;
@@ -263,20 +314,23 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             // Replicas of an earlier version store no locks, which then apply to this machine only.
             reply = new LockReply(Errno.Ok, HaveOthers: true, CtimeNanos: null);
         }
-        if (reply.Status == Errno.Ok)
+        if (reply.Status != Errno.Ok)
         {
-            _replicasFence = reply.CtimeNanos is not null;
-            (locked.SentCount, locked.Rollbacks, locked.SentMicros) = (locks.Held.Count, rollbacks, sentMicros);
-            locked.Serial = _replicasFence && locks.Held.Count > 0 ? serial : 0;
-            // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
-            locked.CtimeNanos = reply.CtimeNanos ?? 0;
-            if (isNew)
-            {
-                NoteUnsynced(inode);
-            }
+            return reply;
         }
-        // After an error, locks that are held are sent again with the next heartbeat.
-        locked.IsUnsent &= reply.Status != Errno.Ok && locked.Locks.Held.Count > 0;
+        _replicasFence = reply.CtimeNanos is not null;
+        (locked.Sent, locked.SentMicros) = (locks, sentMicros);
+        locked.Serial = _replicasFence && locks.Held.Count > 0 ? serial : 0;
+        // A renewal says nothing about unsent locks, which depend on the earlier change time.
+        if (isNew || !locked.IsUnsent)
+        {
+            // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
+            (locked.CtimeNanos, locked.Rollbacks) = (reply.CtimeNanos ?? 0, rollbacks);
+        }
+        if (isNew)
+        {
+            NoteUnsynced(inode);
+        }
         return reply;
     }
 
@@ -301,7 +355,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
 
     private void EndExchange(LockedFile locked)
     {
-        _budget.Reserve(locked, Math.Max(locked.Locks.Held.Count, locked.IsUnsent ? locked.SentCount : 0));
+        _budget.Reserve(locked, Math.Max(locked.Locks.Held.Count, locked.IsUnsent ? locked.Sent.Held.Count : 0));
         locked.Exchange.Exit();
     }
 }

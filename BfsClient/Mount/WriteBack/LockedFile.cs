@@ -15,9 +15,14 @@ internal sealed class LockedFile
     public AsyncMutex Requests { get; } = new();
 
     /// <summary>
-    /// Held while the locks change or are sent: one operation carries all locks on a file. Writes may wait for it.
+    /// Held while the locks change or are sent again. Its holder may wait for the queue, and writes may wait for it.
     /// </summary>
     public AsyncMutex Exchange { get; } = new();
+
+    /// <summary>
+    /// Held for one round trip, since each operation replaces all locks on the file. A renewal waits for nothing else.
+    /// </summary>
+    public AsyncMutex InFlight { get; } = new();
 
     public ProgramLocks Locks { get; set; } = ProgramLocks.None;
 
@@ -32,8 +37,8 @@ internal sealed class LockedFile
     /// <summary>The locks have changed since they were last sent.</summary>
     public bool IsUnsent { get; set; }
 
-    /// <summary>How many were last sent.</summary>
-    public int SentCount { get; set; }
+    /// <summary>The set that renewals send: the last one that was sent, unless its additions were refused.</summary>
+    public ProgramLocks Sent { get; set; } = ProgramLocks.None;
 
     /// <summary>When the last request for them that succeeded was sent.</summary>
     public long SentMicros { get; set; }
@@ -74,7 +79,8 @@ internal sealed class LockedFile
     public LockFence WriteFence => DirtyPagesCtimeNanos == 0 ? Fence : Fence with { CtimeNanos = DirtyPagesCtimeNanos };
 
     /// <summary>No program holds a lock, or is about to.</summary>
-    public bool IsIdle => !Requests.IsHeld && !Exchange.IsHeld && !IsUnsent && Locks.Held.Count == 0;
+    public bool IsIdle =>
+        !Requests.IsHeld && !Exchange.IsHeld && !InFlight.IsHeld && !IsUnsent && Locks.Held.Count == 0;
 
     /// <summary>Whether a lost lock was taken through this open file.</summary>
     public bool HasLost(OpenFile file) =>

@@ -55,13 +55,9 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
         return result.Status;
     }
 
-    /// <summary>Sends all locks that programs here hold on one file.</summary>
+    /// <summary>Sends all locks on one file, ahead of the queue: only a change of them needs a flush.</summary>
     public async ValueTask<LockReply> SetLocksAsync(OpBuffer request)
     {
-        if (!IsFlushedFor(request.File))
-        {
-            await FlushAsync();
-        }
         InvokeResult result =
             await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, call: null, Delivery.Priority);
         var reply = LockReply.Read(result.Status, request.Result(result));

@@ -81,6 +81,12 @@ public static partial class MutantList
         {
             Test = "HeldLocksTests.A_lock_on_a_file_that_a_quiet_mount_has_created_is_renewed",
         },
+        new("renewal-behind-queue", "a renewal does not wait for queued mutations", LockGuarantee,
+            $"{WriteBackFiles}LockLeases.cs", "if (locked.IsLost || locked.Sent.Held.Count == 0)",
+            "if (locked.IsLost || locked.Sent.Held.Count == 0 || !rpc.IsFlushedFor(inode.Handle))")
+        {
+            Test = "CongestedLockTests.A_lock_outlasts_the_queued_writes_to_its_file",
+        },
         new("no-heartbeat-with-delegation", "the holder of the delegation keeps its removed files open",
             "using.md, Errors", $"{VfsFiles}Heartbeat.cs",
             "if (open.All.Any(NeedsRetaining))",

@@ -28,6 +28,9 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
     /// <summary>New operations wait for the test: see <see cref="Advance"/> and <see cref="Reconnect"/>.</summary>
     public bool IsCutOff { get; set; }
 
+    /// <summary>As on a full uplink: only operations with priority pass until <see cref="Reconnect"/>.</summary>
+    public bool IsCongested { get; set; }
+
     /// <summary>Replies and breaks of the lease arrive when time passes next, and not at once.</summary>
     public bool RepliesLater { get; set; }
 
@@ -87,7 +90,7 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         Sending?.Invoke(operation);
         bool durable = delivery.HasFlag(Delivery.Durable);
         Invocation invocation = new(() => Execute(operation.Span, readOnly, durable));
-        if (IsCutOff)
+        if (IsCutOff || (IsCongested && !delivery.HasFlag(Delivery.Priority)))
         {
             _held.Add(invocation);
             await invocation.Released.WaitAsync();
@@ -141,7 +144,7 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
     /// <summary>The operations that are held arrive, the last one first, and later ones are not held.</summary>
     public void Reconnect()
     {
-        IsCutOff = false;
+        (IsCutOff, IsCongested) = (false, false);
         while (_held.Count > 0)
         {
             CompleteLast();
