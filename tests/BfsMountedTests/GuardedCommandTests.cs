@@ -103,7 +103,7 @@ public sealed partial class GuardedCommandTests : ClusterTest
 
     private void WithdrawnInvitationsAreReported()
     {
-        const string Warning = "has withdrawn all open invitations";
+        const string Warning = "withdraws all earlier invitations";
         Succeeds(Home, "client invite --name runner --uses 5");
         Assert.Contains(Warning, Run(Home, "administrator rotate").Error, StringComparison.Ordinal);
         CommandResult again = Run(Home, "administrator rotate");

@@ -23,6 +23,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
     private const long ProposalNanos = 7 * TimeSpan.SecondsPerDay * 1_000_000_000;
 
     private ClusterClock? _clock;
+    private bool _hasWarnedOfWithdrawal;
 
     private sealed record Step(ClusterConfig Before, MemberChange Change)
     {
@@ -321,14 +322,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         }
         foreach (Step step in steps)
         {
-            bool withdraws = step.Change.Kind == ChangeKind.Administrators
-                && Members.Invitations.Any(invitation => !invitation.HasExpired(NowNanos));
             Submit(Proposal.Placed(step.Change, Members), sign, keyNote, isFirst: step == steps[0]);
-            if (withdraws)
-            {
-                Output.Warn("warning: the change of administrators has withdrawn all open invitations. Invite the "
-                    + "machines that have not joined yet again");
-            }
         }
         PendingKeys.SettleConfirmed(directory, Members);
         if (pending is not null && File.Exists(pending))
@@ -342,6 +336,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
     /// <param name="sign">The command that submits it again.</param>
     private void Submit(MemberChange change, string sign, string keyNote, bool isFirst, int attempt = 1)
     {
+        WarnOfWithdrawal(change);
         try
         {
             Members = Busy.While("waiting until the replicas agree", () =>
@@ -376,6 +371,18 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
             }
             throw new CommandException(e.Reason != RefusalReason.Outdated ? reason
                 : $"nothing was changed: {reason}. Run the command again if it is still needed", e);
+        }
+    }
+
+    /// <summary>Before each attempt: a retry may know more invitations, and a timeout may hide a success.</summary>
+    private void WarnOfWithdrawal(MemberChange change)
+    {
+        if (!_hasWarnedOfWithdrawal && change.Kind == ChangeKind.Administrators
+            && Members.Invitations.Any(invitation => !invitation.HasExpired(NowNanos)))
+        {
+            _hasWarnedOfWithdrawal = true;
+            Output.Warn("warning: this change of administrators withdraws all earlier invitations. Once it is in "
+                + "force, invite their machines again");
         }
     }
 
