@@ -52,7 +52,7 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
         return _nextResult.WaitAsync();
     }
 
-    /// <summary>Heartbeats continue until no file is open.</summary>
+    /// <summary>Heartbeats continue until no file is open or locked.</summary>
     public void Start()
     {
         if (!_isScheduled)
@@ -78,10 +78,13 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
 
     private static bool NeedsRetaining(OpenInode inode) => inode.OpenCount > 0 && !inode.Handle.IsOfSnapshot();
 
+    private bool NeedsHeartbeats(OpenInode inode) =>
+        !inode.Handle.IsOfSnapshot() && (inode.OpenCount > 0 || leases.NeedsRenewal(inode));
+
     private void Beat()
     {
         _isScheduled = false;
-        if (open.All.Any(NeedsRetaining))
+        if (open.All.Any(NeedsHeartbeats))
         {
             Start();
             // Also under the delegation: files that others removed before it expire all the same.

@@ -59,20 +59,39 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
     /// <summary>Runs with each heartbeat, unless the last renewals are still in flight.</summary>
     public async ValueTask RenewAllAsync()
     {
-        if (!_isRenewing)
+        if (_isRenewing)
         {
-            _isRenewing = true;
-            // Released locks too, until the writes under them have arrived.
-            await ForEachAsync(l => !l.IsIdle, RenewAsync);
-            _isRenewing = false;
+            return;
         }
+        _isRenewing = true;
+        List<OpenInode> inDoubt = [];
+        await ForEachAsync([.. open.All.Where(leases.NeedsRenewal)], inode => RenewAsync(inode, inDoubt));
+        _isRenewing = false;
+        // These may wait for the queue, so the next renewals do not wait for them.
+        await ForEachAsync(inDoubt.Where(inode => !inode.Locked!.Exchange.IsHeld), SendAsync);
     }
 
-    public ValueTask SendAsync(Func<LockedFile, bool> which) => ForEachAsync(which, SendAsync);
+    public ValueTask SendAsync(Func<LockedFile, bool> which) =>
+        ForEachAsync([.. open.All.Where(n => n.Locked is { } locked && which(locked))], SendAsync);
 
     public async ValueTask SendAsync(OpenInode inode)
     {
         await leases.ResendAsync(inode);
+        RemoveIfUnused(inode);
+    }
+
+    private async ValueTask RenewAsync(OpenInode inode, List<OpenInode> inDoubt)
+    {
+        // The release of a file's last lock is not sent from here: it has to follow the pages of memory maps.
+        if (!await leases.TryRenewAsync(inode) && inode.Locked!.Locks.Held.Count > 0)
+        {
+            inDoubt.Add(inode);
+        }
+        RemoveIfUnused(inode);
+    }
+
+    private void RemoveIfUnused(OpenInode inode)
+    {
         // It may have been removed from the table meanwhile, and the file opened again.
         if (open.Find(inode.Handle) == inode)
         {
@@ -80,19 +99,10 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         }
     }
 
-    private async ValueTask RenewAsync(OpenInode inode)
-    {
-        if (!await leases.TryRenewAsync(inode) && !inode.Locked!.Exchange.IsHeld)
-        {
-            // Not awaited: it may wait for the queue, which the renewals of other files must not.
-            work.Start(SendAsync(inode));
-        }
-    }
-
-    private async ValueTask ForEachAsync(Func<LockedFile, bool> which, Func<OpenInode, ValueTask> send)
+    private static async ValueTask ForEachAsync(IEnumerable<OpenInode> inodes, Func<OpenInode, ValueTask> send)
     {
         Queue<Task> inFlight = new();
-        foreach (OpenInode inode in open.All.Where(n => n.Locked is { } locked && which(locked)).ToArray())
+        foreach (OpenInode inode in inodes)
         {
             inFlight.Enqueue(send(inode).AsTask());
             if (inFlight.Count == MaxRenewals)

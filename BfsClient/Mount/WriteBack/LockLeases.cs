@@ -47,6 +47,15 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     public bool MayHaveExpired(OpenInode inode) =>
         inode.Locked is { Serial: not 0 } locked && nowMicros() - locked.SentMicros > ValidMicros;
 
+    /// <summary>Released locks are renewed too while writes under them, or their release, wait to be sent.</summary>
+    public bool NeedsRenewal(OpenInode inode) => inode.Locked switch
+    {
+        { Locks.Held.Count: > 0 } => true,
+        { Sent.Held.Count: > 0 } locked =>
+            locked.Exchange.IsHeld || !inode.Writes.IsEmpty || !rpc.IsFlushedFor(inode.Handle),
+        _ => false,
+    };
+
     public void NoteDelegationReturn() => _returns++;
 
     public void NoteRollback() => _rollbacks++;
@@ -121,7 +130,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     /// Renews the locks that the replicas have. A change of them may wait for the queue for longer than they last, so
     /// the renewal overtakes both.
     /// </summary>
-    /// <returns>False if <see cref="ResendAsync"/> is due: the renewal failed, or the locks are unsent.</returns>
+    /// <returns>False if the replicas may lack the current locks; see <see cref="ResendAsync"/>.</returns>
     public async ValueTask<bool> TryRenewAsync(OpenInode inode)
     {
         LockedFile locked = inode.Locked!;
@@ -133,6 +142,11 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
                 return false;
             }
             LockReply reply = await TransmitAsync(inode, locked.Sent, new LockFence(locked.Serial, 0), isNew: false);
+            if (reply.Status == Errno.EAGAIN && !locked.IsUnsent)
+            {
+                // Replicas that do not fence would accept the locks again once the other holder has unlocked.
+                NoteLoss(inode);
+            }
             return reply.Status == Errno.Ok && !locked.IsUnsent;
         }
         finally
@@ -261,11 +275,18 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         {
             return status;
         }
-        (locked.IsLost, locked.IsDelegated, locked.IsUnsent) = (locked.Locks.Held.Count > 0, false, false);
-        locked.Losses++;
-        Losses.Post(inode);
+        NoteLoss(inode);
         await ClearAsync(inode);
         return Errno.ELOCKLOST;
+    }
+
+    private void NoteLoss(OpenInode inode)
+    {
+        LockedFile locked = inode.Locked!;
+        (locked.IsLost, locked.IsDelegated, locked.IsUnsent) = (locked.Locks.Held.Count > 0, false, false);
+        locked.Sent = ProgramLocks.None;
+        locked.Losses++;
+        Losses.Post(inode);
     }
 
     /// <summary>The replicas may still have an earlier set of locks that were lost.</summary>

@@ -89,8 +89,8 @@ public static partial class MutantList
         },
         new("no-heartbeat-with-delegation", "the holder of the delegation keeps its removed files open",
             "using.md, Errors", $"{VfsFiles}Heartbeat.cs",
-            "if (open.All.Any(NeedsRetaining))",
-            "if (leases.HoldsDrive) { Start(); } else if (open.All.Any(NeedsRetaining))")
+            "if (open.All.Any(NeedsHeartbeats))",
+            "if (leases.HoldsDrive) { Start(); } else if (open.All.Any(NeedsHeartbeats))")
         {
             Test = "HeldLocksTests.A_file_that_another_mount_removed_stays_while_this_one_holds_the_delegation",
         },
