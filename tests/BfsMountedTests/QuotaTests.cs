@@ -190,7 +190,9 @@ public sealed class QuotaTests : ClusterTest
         Refused("no such limit", "clear", home);
         Limit(home, "--files", "10");
         Refused("do not nest", "set", _drive, "--files", "10");
-        string asUser = Work($"{AsUser} dotnet '{ClusterFixture.Program}' quota set home --files 5 || true");
+        // The capability lets the user start the program from a checkout that only root can read.
+        string asUser = Work($"{AsUser} --inh-caps +dac_override --ambient-caps +dac_override "
+            + $"dotnet '{ClusterFixture.Program}' quota set home --files 5 || true");
         Assert.Contains("only root sets limits", asUser);
     }
 }
