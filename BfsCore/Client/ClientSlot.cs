@@ -23,7 +23,7 @@ internal sealed class ClientSlot(int n)
     /// <summary>The request has not been sent yet: see <see cref="RequestGate"/>.</summary>
     public bool Held { get; private set; }
 
-    /// <summary>A key refresh has turned this read into a new request, with new timers.</summary>
+    /// <summary>A key refresh or a late result has turned this read into a new request, with new timers.</summary>
     public bool WasReissued { get; private set; }
     public RequestKind Kind { get; private set; }
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
@@ -109,7 +109,7 @@ internal sealed class ClientSlot(int n)
 
     public void Hold(long nowMicros) => (Held, SentMicros, DeadlineMicros) = (true, nowMicros, long.MaxValue);
 
-    /// <summary>A read whose replies new keys have voided waits at the gate again.</summary>
+    /// <summary>A read that was sent in vain waits at the gate again.</summary>
     public void HoldAgain() => (Held, WasReissued, DeadlineMicros) = (true, true, long.MaxValue);
 
     public void Release() => Held = false;

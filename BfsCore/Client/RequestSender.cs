@@ -85,14 +85,7 @@ internal sealed class RequestSender(ClientContext client, INetwork network, IEnt
         _transit?.OnNewKeys(_clock.Micros);
         foreach (ClientSlot slot in _slots)
         {
-            if (slot is { Busy: true, ReadOnly: true, Held: false, WasReissued: false } && _links?.AreBusy == true)
-            {
-                // As retransmissions, all these reads would be answered at once, and in full by every replica.
-                // Only once: a read that needs ordering has to reach its timeout, however busy the links seem.
-                Rebuild(slot);
-                _gate!.HoldAgain(slot);
-            }
-            else if (slot.Busy)
+            if (slot.Busy && !TryReissue(slot))
             {
                 slot.ResetReplies();
                 _keys.Seal(slot.Message[..Request.SizeFor(slot.OperationBytes, _format)]);
@@ -200,6 +193,21 @@ internal sealed class RequestSender(ClientContext client, INetwork network, IEnt
 
     /// <summary>The same operation as a new request. It is copied onto itself, in the slot's own buffer.</summary>
     private void Rebuild(ClientSlot slot) => Build(slot, Request.Parse(slot.Message, _format).Operation, blocks: []);
+
+    /// <summary>
+    /// Behind a busy link, a read starts anew at the gate, because every replica would answer a retransmission in full.
+    /// Only once: a read that needs ordering has to reach its timeout, however busy the links seem.
+    /// </summary>
+    private bool TryReissue(ClientSlot slot)
+    {
+        if (slot is not { ReadOnly: true, Held: false, WasReissued: false } || _links?.AreBusy != true)
+        {
+            return false;
+        }
+        Rebuild(slot);
+        _gate!.HoldAgain(slot);
+        return true;
+    }
 
     private void SendFirst(ClientSlot slot)
     {
@@ -334,6 +342,10 @@ internal sealed class RequestSender(ClientContext client, INetwork network, IEnt
         {
             // The designated replier sent nothing usable, though others answered.
             _choice.Failed(1UL << slot.Replier);
+            if (TryReissue(slot))
+            {
+                return;
+            }
         }
         if (slot.ReadOnly && slot.Attempts > 0)
         {

@@ -181,6 +181,30 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         Assert.True(Client.Retransmissions > 0);
     }
 
+    /// <summary>A stream that the others starve looks like a replica that withholds its results.</summary>
+    [Fact]
+    public void A_missing_result_crosses_a_slow_downlink_once()
+    {
+        const int Reads = 100;
+        _down.Megabits = 5;
+        Invoke(8, 16, Bytes);
+        int withheld = 0, sent = 0;
+        _cluster.Filter = (to, from, m) =>
+        {
+            bool isResult = m[0] == (byte)MessageTag.Reply && m.Length > Bytes;
+            if (isResult && from == 0)
+            {
+                withheld++;
+                return false;
+            }
+            sent += isResult ? 1 : 0;
+            return Route(to, from, m);
+        };
+        Invoke(Reads, 16, Bytes);
+        Assert.NotEqual(0, withheld);
+        Assert.Equal(Reads, sent);
+    }
+
     /// <summary>A change of keys forgets who has replied, so the same trick would work before each one.</summary>
     [Fact]
     public void A_wrong_result_just_before_new_keys_does_not_restart_the_wait_for_it()

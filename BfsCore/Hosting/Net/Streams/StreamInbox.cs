@@ -38,7 +38,9 @@ internal sealed class StreamInbox
         _messages.Enqueue(message);
         (_received, _arrivalMicros) = (_received + 1, nowMicros);
         long sample = (nowMicros - _startMicros) * TransferBytes / PooledMessage.CostOf(message.Message.Length);
-        _transferMicros = Math.Max(1, _transferMicros + ((sample - _transferMicros) / Smoothing));
+        // An average that began at zero would make a slow link look fast, and its first reads would time out.
+        long previous = _transferMicros == 0 ? sample : _transferMicros;
+        _transferMicros = Math.Max(1, previous + ((sample - previous) / Smoothing));
     }
 
     public bool TryTake(out StreamedMessage message) => _messages.TryDequeue(out message);
