@@ -342,7 +342,8 @@ internal sealed class RequestSender(ClientContext client, INetwork network, IEnt
         {
             // The designated replier sent nothing usable, though others answered.
             _choice.Failed(1UL << slot.Replier);
-            if (TryReissue(slot))
+            // The gate is closed while keys are due, which a faulty replier can bring about.
+            if (!schedule.IsDue && TryReissue(slot))
             {
                 return;
             }

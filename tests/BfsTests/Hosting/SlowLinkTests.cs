@@ -181,7 +181,6 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         Assert.True(Client.Retransmissions > 0);
     }
 
-    /// <summary>A stream that the others starve looks like a replica that withholds its results.</summary>
     [Fact]
     public void A_missing_result_crosses_a_slow_downlink_once()
     {
