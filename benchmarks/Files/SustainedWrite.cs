@@ -22,9 +22,12 @@ internal static class SustainedWrite
         {
             return;
         }
-        foreach ((string system, DataLayout data) in SystemCatalog.Layouts.Where(one => settings.Selects(one.Name)))
+        for (int run = 0; run < (settings.Runs ?? 1); run++)
         {
-            Run(system, data, settings, results);
+            foreach ((string system, DataLayout data) in SystemCatalog.Layouts.Where(one => settings.Selects(one.Name)))
+            {
+                Run(system, data, settings, results);
+            }
         }
     }
 
