@@ -195,7 +195,7 @@ internal sealed class RequestSender(ClientContext client, INetwork network, IEnt
     private void Rebuild(ClientSlot slot) => Build(slot, Request.Parse(slot.Message, _format).Operation, blocks: []);
 
     /// <summary>
-    /// Behind a busy link, a read starts anew at the gate, because every replica would answer a retransmission in full.
+    /// On a busy link, a read is reissued as a new request: every replica would answer a retransmission in full.
     /// Only once: a read that needs ordering has to reach its timeout, however busy the links seem.
     /// </summary>
     private bool TryReissue(ClientSlot slot)
