@@ -6,7 +6,7 @@ using BfsTests.Replication;
 namespace BfsTests.Hosting;
 
 /// <summary>Reads whose results are late while the links seem busy. Time is virtual.</summary>
-public sealed class LateResultTests : INetwork, ILinkMonitor, IDisposable
+public sealed class LateResultTests : IDisposable
 {
     /// <summary>Too small for a channel to measure its link by.</summary>
     private const int Bytes = 12 << 8;
@@ -20,8 +20,8 @@ public sealed class LateResultTests : INetwork, ILinkMonitor, IDisposable
     /// <summary>By default replica 0 trickles fragments.</summary>
     private Func<int, LinkState> _link = replica => default(LinkState) with { IsReceiving = replica == 0 };
 
-    public LateResultTests() =>
-        _cluster = new InMemoryCluster(c => c with { SlotsPerClient = 64 }, clients: 1, clientNetwork: this);
+    public LateResultTests() => _cluster =
+        new InMemoryCluster(c => c with { SlotsPerClient = 64 }, clients: 1, clientLinks: replica => _link(replica));
 
     private BftClient Client => _cluster.Clients[0];
 
@@ -76,29 +76,6 @@ public sealed class LateResultTests : INetwork, ILinkMonitor, IDisposable
         Assert.Single(Completed);
         Assert.Equal(1, Client.ReadOnlyRetries);
     }
-
-    bool ILinkMonitor.MonitorsLinks => true;
-
-    LinkState ILinkMonitor.StateOf(ReplicaId replica) => _link(replica.Value);
-
-    long ILinkMonitor.MicrosSinceDelivery(ReplicaId replica, int slot) => long.MaxValue;
-
-    void INetwork.SendToReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
-        _cluster.Inject(to.Value, Limits.FirstClientId, message.ToArray());
-
-    void INetwork.MulticastToReplicas(ReadOnlySpan<byte> message)
-    {
-        for (int i = 0; i < _cluster.Config.N; i++)
-        {
-            _cluster.Inject(i, Limits.FirstClientId, message.ToArray());
-        }
-    }
-
-    void INetwork.SendToClient(ClientId to, ReadOnlySpan<byte> message) => Assert.Fail("only replicas do");
-
-    void INetwork.Answer(SourceAddress to, ReadOnlySpan<byte> message) => Assert.Fail("only replicas do");
-
-    void INetwork.BindClient(ClientId client, SourceAddress address) => Assert.Fail("only replicas do");
 
     public void Dispose() => _cluster.Dispose();
 }

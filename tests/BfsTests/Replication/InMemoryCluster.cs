@@ -26,15 +26,19 @@ internal sealed class InMemoryCluster : IDisposable
 
     /// <summary>What every replica's monitor reports of every link; null for no monitor.</summary>
     private readonly LinkState? _links;
+
+    /// <summary>What every client's monitor reports of the link to a replica; null for no monitor.</summary>
+    private readonly Func<int, LinkState>? _clientLinks;
     private readonly Func<int, ClusterConfig, IReplicaEvents>? _events;
     private int _restarts;
     private readonly long _start = 1_700_000_000_000_000_000;
 
     public InMemoryCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int n = 4, int clients = 2,
         Func<int, IService>? service = null, int speaks = 1, INetwork? clientNetwork = null,
-        LinkState? links = null, Func<int, ClusterConfig, IReplicaEvents>? events = null, bool realKeys = false)
+        LinkState? links = null, Func<int, ClusterConfig, IReplicaEvents>? events = null, bool realKeys = false,
+        Func<int, LinkState>? clientLinks = null)
     {
-        (_links, _events, _signed) = (links, events, realKeys ? null : new());
+        (_links, _clientLinks, _events, _signed) = (links, clientLinks, events, realKeys ? null : new());
         ECParameters[] keys = [.. Enumerable.Range(0, n + clients).Select(_ => NewKeyPair())];
         var config = new ClusterConfig
         {
@@ -303,9 +307,12 @@ internal sealed class InMemoryCluster : IDisposable
     {
         private readonly Dictionary<int, string> _movedTo = [];
 
-        public bool MonitorsLinks => self < cluster.Config.N && cluster._links is not null;
+        private bool IsReplica => self < cluster.Config.N;
 
-        public LinkState StateOf(ReplicaId replica) => cluster._links ?? default;
+        public bool MonitorsLinks => IsReplica ? cluster._links is not null : cluster._clientLinks is not null;
+
+        public LinkState StateOf(ReplicaId replica) =>
+            (IsReplica ? cluster._links : cluster._clientLinks?.Invoke(replica.Value)) ?? default;
 
         public bool CarriesBulk => true;
 
