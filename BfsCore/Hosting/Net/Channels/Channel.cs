@@ -194,6 +194,11 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
         {
             (_usedKey, _formerWindows, _windows) = (key, _windows, _windows.ForNextKey(number));
         }
+        if (number.Incarnation != _received.Incarnation && _sender.IsStalled(nowMicros))
+        {
+            // The peer has restarted. What piled up for its former process would delay its recovery on a slow link.
+            _sender.Clear();
+        }
         _received = _windows.Add(number);
         (IsEstablished, IsUnresponsive, _heardMicros) = (true, false, nowMicros);
         if (_received.Latest == number.Value)

@@ -92,7 +92,7 @@ internal sealed class PacketSender
     public long MicrosSinceDelivery(int slot, long nowMicros) =>
         _requests is null || IsStalled(nowMicros) ? long.MaxValue : _requests.MicrosSinceDelivery(slot, nowMicros);
 
-    private bool IsStalled(long nowMicros) =>
+    public bool IsStalled(long nowMicros) =>
         _inFlightBytes > 0 && nowMicros - _congestion.DeliveredMicros > StalledMicros;
 
     public void Add(ReadOnlySpan<byte> message, long nowMicros)
