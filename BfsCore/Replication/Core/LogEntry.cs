@@ -70,7 +70,7 @@ public sealed class LogEntry
     /// <summary>At a backup: when the batch pre-prepared; zero if it has not in this view.</summary>
     internal long PrePreparedMicros { get; private set; }
 
-    /// <summary>The closing of the <see cref="SyncGate"/> that execution waits for; zero for none.</summary>
+    /// <summary>The closing of the <see cref="SyncGate"/> that the commit waits for; zero for none.</summary>
     internal long AwaitedClosing { get; set; }
 
     /// <summary>When the batch was last executed here; zero if never.</summary>

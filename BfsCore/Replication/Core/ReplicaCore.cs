@@ -83,8 +83,9 @@ internal sealed class ReplicaCore
     /// <summary>The log's entry for a number, if it is of the current view.</summary>
     public LogEntry? EntryInView(SeqNum seq) => Log.Find(seq) is { } entry && entry.View == View.Current ? entry : null;
 
-    /// <summary>Whether a batch cannot execute before this replica's own vote for it is on disk.</summary>
-    public bool AwaitsOwnVote(SeqNum seq) => EntryInView(seq) is { } entry && !Gate.HasOpened(entry.AwaitedClosing);
+    /// <summary>Whether a batch has the votes to commit, but this replica's own is not on disk yet.</summary>
+    public bool AwaitsOwnVote(SeqNum seq) =>
+        Log.Find(seq) is { Committed: true } entry && !Gate.HasOpened(entry.AwaitedClosing);
 
     /// <summary>Replicas make requests too; among requesters they follow the clients.</summary>
     public bool IsReplica(int requester) => requester >= Config.Clients.Count;

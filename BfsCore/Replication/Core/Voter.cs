@@ -45,6 +45,11 @@ internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts por
         }
         BfsAssert.That(view.Accepts(entry.View) && entry.PrePrepared && !mode.IsReplaying);
         AwaitDisk();
+        if (config.SyncVotes)
+        {
+            // This vote may complete the quorum that commits the batch, and no power failure must undo a commit.
+            entry.AwaitedClosing = gate.LastClosing;
+        }
         if (ballot == Ballot.Commit)
         {
             BfsAssert.That(entry.Prepared);
@@ -66,11 +71,6 @@ internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts por
         else if (!view.IsPrimary)
         {
             entry.Prepares.Add(id, entry.Digest);
-            if (config.SyncVotes && config.Tolerates == FaultModel.Crashes)
-            {
-                // This vote may complete the quorum that commits the batch, and no power failure must undo a commit.
-                entry.AwaitedClosing = gate.LastClosing;
-            }
             outbox.Forward(outbox.WritePrepare(entry));
         }
     }

@@ -34,7 +34,8 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
         }
         if (machine.IsTentative)
         {
-            if (core.Log.Find(machine.LastExecuted) is not { Committed: true } executed)
+            if (core.Log.Find(machine.LastExecuted) is not { Committed: true } executed
+                || core.AwaitsOwnVote(executed.Seq))
             {
                 return false;
             }

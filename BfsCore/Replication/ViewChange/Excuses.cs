@@ -25,7 +25,7 @@ internal sealed class Excuses(ReplicaCore core, StateMachine machine, Proposer p
 
     /// <summary>Others may have executed more than this replica, also the requests that wait here.</summary>
     public bool IsLagging =>
-        catchUp.IsBehind || bodies.IsNextOnItsWay || core.AwaitsOwnVote(machine.LastExecuted.Next);
+        catchUp.IsBehind || bodies.IsNextOnItsWay || core.AwaitsOwnVote(machine.LastCommitted.Next);
 
     public Set Find()
     {

@@ -45,7 +45,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="extended">False leaves out the extended changes that the seed enables.</param>
     /// <param name="holders">False leaves out the partial delegations of every third seed.</param>
     /// <param name="snapshots">False leaves out the snapshots and resizes that the seed enables.</param>
-    /// <param name="bulk">Whether clients write in bulk; null: in every fourth seed without slow links.</param>
+    /// <param name="bulk">Whether clients write in bulk; null: in every fourth seed.</param>
     /// <param name="outages">Always enables power failures, after which a replica may stay off.</param>
     /// <param name="transfers">Makes the state larger, and aims faults at its transfers.</param>
     /// <param name="chunks">Whether clients store chunks; null: in every 13th seed that may have every feature.</param>
@@ -58,14 +58,14 @@ internal sealed class CombinedSimulation : ISimulation
     {
         (_seed, _random, _hasTransfers) = (seed, new SimRandom((ulong)seed), transfers);
         _hasHolders = holders && seed % 3 == 0;
-        _hasBulk = bulk ?? (seed % 4 == 1 && !slowLinks);
+        _hasBulk = bulk ?? seed % 4 == 1;
         _enabled = FeatureSet.Draw(_random.Fork());
         if (outages)
         {
             _enabled.FocusOnOutages();
         }
         _isCrashOnly = tolerates == FaultModel.Crashes;
-        _hasChunks = chunks ?? (seed % 13 == 5 && !slowLinks && !outages && !_isCrashOnly);
+        _hasChunks = chunks ?? (seed % 13 == 5 && !outages && !_isCrashOnly);
         bool isEncrypted = encryption ?? (seed % 11 is 0 or 7 or 8 && !outages);
         _keys = isEncrypted ? new SharedKeys(SimRandom.For(seed, KeyStream)) : null;
         if (_isCrashOnly)

@@ -321,13 +321,37 @@ public sealed class PowerFailureSafetyTests
         Assert.Single(cluster.Results[0].Completed);
     }
 
+    /// <summary>As in slow-links seed 121. Of the two other COMMITs, one may be a liar's.</summary>
     [Theory]
-    [InlineData(1)]
-    [InlineData(40)]
-    public void A_crash_only_backup_does_not_blame_the_primary_for_its_own_slow_sync(int operations)
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_replica_commits_on_its_own_COMMIT_only_when_that_is_synced(bool tentative)
     {
-        using InMemoryCluster cluster = new(config => config with { Tolerates = FaultModel.Crashes, SyncVotes = true },
-            n: 3, speaks: ProtocolVersion.Latest);
+        using InMemoryCluster cluster = new(
+            config => config with { SyncVotes = true, TentativeExecution = tentative, PiggybackCommits = false },
+            speaks: ProtocolVersion.Latest);
+        cluster.Start();
+        cluster.Filter = (to, from, m) => !(to == 1 && from == 3 && m.Tag() == MessageTag.Commit);
+        SeqNum before = cluster.Replicas[1].LastCommitted;
+        var syncs = new List<Action>();
+        cluster.Logs[1].SyncWanted = syncs.Add;
+        Assert.Equal(1, cluster.Add());
+        Assert.Equal(before, cluster.Replicas[1].LastCommitted);
+        cluster.Logs[1].SyncWanted = null;
+        syncs.ForEach(sync => sync());
+        cluster.Run();
+        Assert.Equal(before.Next, cluster.Replicas[1].LastCommitted);
+    }
+
+    [Theory]
+    [InlineData(FaultModel.Crashes, 3, 1)]
+    [InlineData(FaultModel.Crashes, 3, 40)]
+    [InlineData(FaultModel.Byzantine, 4, 1)]
+    [InlineData(FaultModel.Byzantine, 4, 40)]
+    public void A_backup_does_not_blame_the_primary_for_its_own_slow_sync(FaultModel tolerates, int n, int operations)
+    {
+        using InMemoryCluster cluster = new(config => config with { Tolerates = tolerates, SyncVotes = true }, n,
+            speaks: ProtocolVersion.Latest);
         cluster.Start();
         Assert.Equal(1, cluster.Add());
         View view = cluster.Replicas[0].View;
