@@ -85,7 +85,7 @@ internal static class EncryptionCommands
             }
             var grant = (Errno)BitConverter.ToInt32(result.Value);
             Output.Say(grant is Errno.Ok or Errno.EEXIST ? $"unlocked {directory.Path}; this machine has a grant"
-                : $"unlocked {directory.Path} until it is unmounted. This machine got no grant: "
+                : $"unlocked {directory.Path} until it is unmounted or gets a new key. This machine got no grant: "
                     + EncryptedDirectory.Refusal(directory.Path, grant).Message);
         });
         return command;
