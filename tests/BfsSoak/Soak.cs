@@ -69,6 +69,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         LeaveOut([Fault.Fragment, Fault.Forge], "--data copies or coded", () => run.Options.HasChunks);
         LeaveOut([Fault.Rescue, Fault.Visit, Fault.Forge], "a drive that is not encrypted",
             () => !run.Options.IsEncrypted);
+        LeaveOut([Fault.Rekey], "--encrypted", () => run.Options.IsEncrypted);
         LeaveOut([Fault.Slow], "tc and its tbf queue", () => Network.CanShape);
         LeaveOut([Fault.Address], "IPv6", () => Network.CanUseIPv6);
         LeaveOut([Fault.Nat, Fault.Tcp], "nft", () => Network.CanTranslate);

@@ -23,7 +23,7 @@ internal sealed record SoakOptions
           --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
                           primary kill stop pause cut power full relay recover watchdog
                           replace add revoke evict visit config names restore wipe fragment forge transfer clock
-                          intruder lie slow mtu address tcp nat rotate set move invite join resize
+                          intruder lie slow mtu address tcp nat rotate set move invite join resize rekey
                           snapshot delete schedule revert fsck rescue
                           typo invalid second keys used mismatch timeout dry force
           --window N      with --faults watchdog alone: each replica recovers every N seconds; default 120

@@ -56,6 +56,9 @@ internal enum Fault
     Join,
     Resize,
 
+    /// <summary>A new key for the encrypted drive, with or without "bfs rewrite".</summary>
+    Rekey,
+
     // Snapshots, and commands that read a replica's directory.
     Snapshot,
     Delete,
@@ -116,7 +119,7 @@ internal static class FaultRules
     public static bool HitsNoReplica(this Fault fault) => fault is Fault.Primary or Fault.Relay or Fault.Add
         or Fault.Revoke or Fault.Rotate or Fault.Set or Fault.Invite or Fault.Typo or Fault.Invalid or Fault.Keys
         or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Resize or Fault.Evict
-        or Fault.Transfer or Fault.Forge or Fault.Visit || fault.UsesSnapshots();
+        or Fault.Transfer or Fault.Forge or Fault.Visit or Fault.Rekey || fault.UsesSnapshots();
 
     /// <summary>Whether the two may be in one episode. BFS promises nothing with more than f faulty replicas.</summary>
     public static bool CombinesWith(this Fault one, Fault other) =>

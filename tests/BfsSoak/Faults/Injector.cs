@@ -30,6 +30,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
     private readonly Inspections _inspections = new(run, cluster);
     private readonly Forgeries _forgeries = new(run, cluster, clients);
     private readonly Visits _visits = new(run, cluster, clients);
+    private readonly KeyChanges _keyChanges = new(run, clients);
     private readonly SnapshotFaults? _snapshots = snapshots is null ? null : new(run, cluster, clients, snapshots);
     private readonly Reversion? _reversion = snapshots is null ? null : new(run, clients, snapshots);
     private Transfers? _transfers;
@@ -88,6 +89,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
             Fault.Invite => clients.InviteGuest(withRival: variant % 2 == 0) is { } invited
                 ? new ActiveFault(invited) : null,
             Fault.Resize => _operations.Resize(variant),
+            Fault.Rekey => _keyChanges.Change(variant),
             Fault.Snapshot => _snapshots!.Take(variant),
             Fault.Delete => _snapshots!.Delete(variant),
             Fault.Schedule => _snapshots!.SetSchedule(variant),

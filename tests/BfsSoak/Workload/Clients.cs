@@ -8,8 +8,10 @@ namespace BfsSoak.Workload;
 /// <summary>The clients and their mounts: two founding clients throughout, and guests that come and go.</summary>
 internal sealed partial class Clients(Run run, Cluster cluster)
 {
+    /// <summary>A founding client that mounts only at the end.</summary>
+    public const int FreshClient = FirstClient + 2;
+
     private const int FirstClient = 1024;
-    private const int FreshClient = FirstClient + 2;
     private const int MaxGuests = 2;
 
     /// <summary>Each writer of an evicted mount tries several times in this time.</summary>
