@@ -275,7 +275,10 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         {
             return status;
         }
-        NoteLoss(inode);
+        if (!locked.IsLost)
+        {
+            NoteLoss(inode);
+        }
         await ClearAsync(inode);
         return Errno.ELOCKLOST;
     }
@@ -304,6 +307,11 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         await locked.InFlight.EnterAsync();
         try
         {
+            if (locked.IsLost && locks.Held.Count > 0)
+            {
+                // A renewal has found the loss meanwhile. Replicas that do not fence would grant the locks again.
+                return new LockReply(Errno.ELOCKLOST, HaveOthers: true, CtimeNanos: null);
+            }
             if (!isNew || locks.Held.Count == 0)
             {
                 // Whatever the reply, renewals must not bring back what this set releases.

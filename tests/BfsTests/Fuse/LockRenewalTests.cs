@@ -86,6 +86,32 @@ public sealed class LockRenewalTests : IDisposable
         Assert.Equal(1, LockLosses);
     }
 
+    [Theory]
+    [InlineData(7)]
+    [InlineData(8)]
+    public void A_lock_that_waits_behind_a_failing_renewal_is_refused(int version)
+    {
+        _drive.Version = version;
+        Start(delegates: false);
+        Lock(s_first);
+        OpenFile there = _other.Open(_file.Handle);
+        _drive.Idle(6);
+        _drive[0].IsCutOff = true;
+        Assert.Equal(Errno.Ok, _drive.Wait(_other.Files.SetLockAsync(there, s_first, waits: true, call: null)));
+        Task<Errno> second = SetAsync(_mount, _file, s_second).AsTask();
+        // Only the renewal arrives while the other mount has the lock.
+        _drive[0].Sending = op => _drive[0].IsCutOff |= (FileOp)op.Span[0] == FileOp.SetLocks;
+        _drive[0].Reconnect();
+        _drive[0].IsCutOff = true;
+        _drive.Idle(0.1);
+        _drive[0].Sending = null;
+        Assert.Equal(Errno.Ok, _drive.Wait(SetAsync(_other, there, s_unlock)));
+        Reconnect();
+        Assert.Equal(Errno.EIO, _drive.Wait(new ValueTask<Errno>(second)));
+        _drive.Idle(1);
+        Assert.Equal((1, Errno.Ok), (LockLosses, LockThere(s_second)));
+    }
+
     [Fact]
     public void Failed_renewals_of_many_files_are_repeated_a_few_at_a_time()
     {
