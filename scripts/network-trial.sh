@@ -162,9 +162,10 @@ measure() {
   wait $job || verdict=FAILED
   micros=$(($(now) - begin))
   if [ "$3" = catch_up ] && [ "$data" = pages ]; then
-    # The replica's own figures, without its start and the batches that follow the checkpoint.
-    read -r bytes micros < <(sed -n 's/.* \([0-9]*\) pages differed.* in \([0-9]*\) ms.*/\1 \2/p' \
-      "$BFS_HOME/replica-$backup"/*.log | awk 'END { print $1 * 4096, $2 * 1000 + 1 }')
+    # The replica's own figures of all transfers since its start, without the batches that follow the checkpoint.
+    read -r bytes micros < <(sed -n -e 's/.* runs on .*/start/p' \
+      -e 's/.* \([0-9]*\) pages differed.* in \([0-9]*\) ms.*/\1 \2/p' "$BFS_HOME/replica-$backup"/*.log |
+      awk '/start/ { pages = ms = 0 } { pages += $1; ms += $2 } END { print pages * 4096, ms * 1000 + 1 }')
   fi
   changes=$(($(view) - before))
   if [ "$2" -gt 0 ]; then
