@@ -71,13 +71,7 @@ public sealed class LockRenewalTests : IDisposable
     [InlineData(8)]
     public void A_renewal_that_meets_another_holder_reports_the_loss(int version)
     {
-        _drive.Version = version;
-        Start(delegates: false);
-        Lock(s_first);
-        OpenFile there = _other.Open(_file.Handle);
-        _drive.Idle(6);
-        _drive[0].IsCutOff = true;
-        Assert.Equal(Errno.Ok, _drive.Wait(_other.Files.SetLockAsync(there, s_first, waits: true, call: null)));
+        OpenFile there = LoseLockWhileCutOff(version);
         _drive[0].Reconnect();
         _drive[0].IsCutOff = true;
         Assert.Equal(Errno.Ok, _drive.Wait(SetAsync(_other, there, s_unlock)));
@@ -91,13 +85,7 @@ public sealed class LockRenewalTests : IDisposable
     [InlineData(8)]
     public void A_lock_that_waits_behind_a_failing_renewal_is_refused(int version)
     {
-        _drive.Version = version;
-        Start(delegates: false);
-        Lock(s_first);
-        OpenFile there = _other.Open(_file.Handle);
-        _drive.Idle(6);
-        _drive[0].IsCutOff = true;
-        Assert.Equal(Errno.Ok, _drive.Wait(_other.Files.SetLockAsync(there, s_first, waits: true, call: null)));
+        OpenFile there = LoseLockWhileCutOff(version);
         Task<Errno> second = SetAsync(_mount, _file, s_second).AsTask();
         // Only the renewal arrives while the other mount has the lock.
         _drive[0].Sending = op => _drive[0].IsCutOff |= (FileOp)op.Span[0] == FileOp.SetLocks;
@@ -297,5 +285,18 @@ public sealed class LockRenewalTests : IDisposable
     {
         _drive[0].Reconnect();
         _drive.Idle(1);
+    }
+
+    /// <returns>The file on the other mount, which has the lock now.</returns>
+    private OpenFile LoseLockWhileCutOff(int version)
+    {
+        _drive.Version = version;
+        Start(delegates: false);
+        Lock(s_first);
+        OpenFile there = _other.Open(_file.Handle);
+        _drive.Idle(6);
+        _drive[0].IsCutOff = true;
+        Assert.Equal(Errno.Ok, _drive.Wait(_other.Files.SetLockAsync(there, s_first, waits: true, call: null)));
+        return there;
     }
 }

@@ -72,12 +72,7 @@ public abstract class ReturningReplicaTests : IDisposable
     {
         for (long end = _now + micros; _now < end; _now += 1_000)
         {
-            _up.Deliver();
-            _down.Deliver();
-            for (bool more = true; more;)
-            {
-                more = _sender.Pump() | _receiver.Pump();
-            }
+            _sender.Exchange(_up, _down);
         }
     }
 

@@ -88,6 +88,17 @@ internal sealed class VirtualEnd : IPacketSink, IDisposable
 
     public bool Pump() => Channel.Pump(this, CongestionControl.MaxReceiveWindow, _nowMicros());
 
+    /// <summary>Delivers the packets that are due, and lets both ends send what they may.</summary>
+    public void Exchange(VirtualLink up, VirtualLink down)
+    {
+        up.Deliver();
+        down.Deliver();
+        for (bool more = true; more;)
+        {
+            more = Pump() | _other.Pump();
+        }
+    }
+
     Span<byte> IPacketSink.Reserve(SocketAddress to, int length)
     {
         Sizes.Add(length);
