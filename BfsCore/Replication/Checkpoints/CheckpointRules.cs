@@ -53,12 +53,13 @@ internal sealed class VotedCheckpoints(ReplicaCore core, CheckpointVotes votes) 
 
     /// <summary>
     /// A silent replica must not force a large transfer into memory. One of f+1 is correct, and its batches have
-    /// committed, so a quorum's low water marks are at most L below the target: beyond this replica's whole log.
+    /// committed, so a quorum's low water marks are at most L below the target: beyond all that this replica's state
+    /// and log lead to. Its own low water mark says nothing about that: a power failure can leave the state below it.
     /// </summary>
     public bool ShowsThatQuorumIsAhead(SeqNum target, ulong holders) =>
         BitOperations.PopCount(holders & ~votes.OnlyNaming(target)) >= core.Quorums.Quorum
         || (BitOperations.PopCount(holders) >= core.Quorums.Weak
-            && target > core.Marks.Low + (2 * core.Config.LogSize));
+            && target > core.Marks.Stable + (2 * core.Config.LogSize));
 
     public bool TryTakeNotice(ReadOnlySpan<byte> message, out SeqNum seq)
     {

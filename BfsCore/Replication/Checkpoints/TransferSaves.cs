@@ -78,17 +78,18 @@ internal sealed class TransferSaves(ReplicaCore core, PagedState pages, StateMac
     /// <param name="holders">The other replicas that have announced the target, one bit each.</param>
     private bool MayGiveUpState(SeqNum target, ulong holders)
     {
-        bool isNoCheckpoint = pages.IsPartial || (!pages.IsTrusted && core.Marks.Stable.Value == 0);
-        // No view can begin with a state below the low water mark.
-        if (isNoCheckpoint || core.Marks.Stable < core.Marks.Low)
+        SeqNum own = core.Marks.Stable;
+        if (pages.IsPartial || (!pages.IsTrusted && own.Value == 0) || own < core.Config.FirstCheckpoint)
         {
+            // The pages are no checkpoint of this cluster.
             return true;
         }
         int count = BitOperations.PopCount(holders);
         if (core.Mode.BelievesAnyOne)
         {
             // The operator says that no quorum is left, whatever one has held before.
-            return count >= core.Quorums.Quorum || (core.Mode.IsBlank && core.Marks.Stable.Value == 0);
+            bool canBeginView = own == core.Marks.Low && !(core.Mode.IsBlank && own.Value == 0);
+            return count >= core.Quorums.Quorum || !canBeginView;
         }
         return rule.ShowsThatQuorumIsAhead(target, holders);
     }

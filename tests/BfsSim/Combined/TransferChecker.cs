@@ -17,7 +17,7 @@ internal sealed class TransferChecker(World world)
         world.Occurred.Add(Feature.PartialTransfer);
         world.Tally.Add(givesUp ? "states given up for a transfer" : "further partial saves");
         SeqNum own = machine.Replica.StableCheckpoint;
-        if (givesUp && machine.IsTrusted && own.Value > 0 && own == machine.Replica.LowWaterMark)
+        if (givesUp && machine.IsTrusted && own.Value > 0)
         {
             Machine[] holders = [.. world.Machines.Where(other => other != machine
                 && (other.Flaws != Flaws.None || other.Node.Disk.DurableThrough >= own))];

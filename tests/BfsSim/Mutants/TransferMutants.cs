@@ -14,6 +14,11 @@ internal static class TransferMutants
         {
             Test = "LargeTransferTests.A_state_is_given_up_only_if_a_quorum_has_gone_beyond_it",
         },
+        new("transfer-below-mark", "a state below the low water mark is still a copy of durable data", Source, Saves,
+            "own < core.Config.FirstCheckpoint)", "own < core.Marks.Low)")
+        {
+            Test = "LargeTransferTests.A_state_below_the_low_water_mark_is_given_up_by_the_same_rule",
+        },
         new("transfer-partial", "a saved step is marked as partial, so that no start takes it for a checkpoint", Source,
             Image, "IsPartial = State.IsPartial,", "IsPartial = false,")
         {

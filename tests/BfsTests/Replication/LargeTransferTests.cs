@@ -155,6 +155,28 @@ public sealed class LargeTransferTests
         Assert.Equal(isGivenUp, disk.Saves > 0);
     }
 
+    /// <summary>The replica's log begins at the target, which it has helped to make stable.</summary>
+    [Theory]
+    [InlineData(12, false)]
+    [InlineData(20, true)]
+    public void A_state_below_the_low_water_mark_is_given_up_by_the_same_rule(int batches, bool isGivenUp)
+    {
+        using InMemoryCluster cluster = NewCluster(0);
+        Assert.NotNull(cluster.Invoke(FillingService.Range(0, Pages, 1)));
+        Repeat(cluster, FillingService.Range(0, 1, 1), batches - 1);
+        cluster.Replicas[Late].RestartLog();
+        cluster.Restart(Late);
+        Disk disk = CutOff(cluster);
+        Replica late = cluster.Replicas[Late];
+        Assert.Equal((0, batches), (late.StableCheckpoint.Value, late.LowWaterMark.Value));
+
+        cluster.Filter = (to, from, _) => (to, from) != (Late, 2);
+        cluster.Pass(5_000_000);
+        StateCheckingTests.AssertWhole(cluster, Late);
+        Assert.InRange(late.Counters.PagesFetched, Pages, Pages + 10);
+        Assert.Equal(isGivenUp, disk.Saves > 0);
+    }
+
     /// <summary>A VIEW-CHANGE also names a fetched, unsaved checkpoint, as in combined seed 6602.</summary>
     [Fact]
     public void A_state_is_not_given_up_for_a_checkpoint_that_only_view_changes_name()

@@ -68,6 +68,15 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Contains([Feature.PartialPowerFailure, Feature.TotalPowerFailure, Feature.RackFailure], occurred.Has);
     }
 
+    /// <summary>Two replicas' images are below their low water marks, and only two others are ahead.</summary>
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void An_image_below_the_low_water_mark_stays_a_copy_of_durable_data()
+    {
+        var result = (CombinedResult)Run(14451);
+        Assert.True(result.Occurred.Has(Feature.TotalPowerFailure));
+    }
+
     [Fact]
     [Trait("Category", "Slow")]
     public void Seeds_of_outages_restore_lost_votes_and_follow_the_manual_for_lost_disks()
