@@ -55,6 +55,24 @@ public sealed class LostStateTests : ClusterTest
     }
 
     [Fact]
+    [Trait("Category", "Long")]
+    public void Replicas_that_have_only_their_logs_fetch_the_files_of_the_only_survivor()
+    {
+        WriteNumbers();
+        // A log that begins with the first batch would rebuild the image.
+        Bfs("mount", Drive, "-o", "sync");
+        Cluster.Work(Drive, "for i in $(seq 300); do mkdir d$i; done");
+        Cluster.AwaitCaughtUp();
+        Bfs("unmount", Drive);
+        Bfs("cluster", "stop");
+        Cluster.Work(Cluster.Home, $"rm replica-[0-{TestedCluster.Last - 1}]/state.*");
+
+        Bfs("cluster", "start", "--vote");
+        Bfs("mount", Drive);
+        Cluster.Work(Drive, $"{Check}; test -d d300");
+    }
+
+    [Fact]
     public void A_replica_with_an_empty_directory_starts_only_by_its_own_command()
     {
         Borrow();

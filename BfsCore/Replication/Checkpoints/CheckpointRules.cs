@@ -53,8 +53,8 @@ internal sealed class VotedCheckpoints(ReplicaCore core, CheckpointVotes votes) 
 
     /// <summary>
     /// A silent replica must not force a large transfer into memory. One of f+1 is correct, and its batches have
-    /// committed, so a quorum's low water marks are at most L below the target: beyond all that this replica's state
-    /// and log lead to. Its own low water mark says nothing about that: a power failure can leave the state below it.
+    /// committed, so a checkpoint at most L below the target was stable. A quorum has announced that from its disks,
+    /// and without this replica, whose log leads at most L beyond its state.
     /// </summary>
     public bool ShowsThatQuorumIsAhead(SeqNum target, ulong holders) =>
         BitOperations.PopCount(holders & ~votes.OnlyNaming(target)) >= core.Quorums.Quorum

@@ -31,7 +31,10 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
             }
         });
         // A checkpoint is logged as stable before it is saved: a log that lacks the image's is an old copy.
-        if (lostVotes || (records > 0 && core.Marks.Floor < image))
+        bool isOldLog = records > 0 && core.Marks.Floor < image;
+        // Only a non-voting replica believes a single other one, which may have the last state.
+        bool needsSurvivor = core.Mode.IsForced && (machine.Diverged || core.Marks.Floor > machine.LastCommitted);
+        if (lostVotes || isOldLog || needsSurvivor)
         {
             core.Mode.StopVoting();
             if (blank || records == 0)

@@ -391,9 +391,18 @@ internal sealed class CombinedSimulation : ISimulation
         _world.Promises.AllowUndoing();
         _world.Executions.AllowUndoing();
         Machine survivor = _random.Choose([.. Present]);
+        int keepsLogPerMille = _random.Choose(0, 0, 500, 1000);
         foreach (Machine machine in _world.Machines.Where(m => m != survivor))
         {
-            _fleet.LoseDisk(machine);
+            if (_random.PerMille(keepsLogPerMille))
+            {
+                _world.Tally.Add("images lost beyond the budget");
+                _fleet.LoseImage(machine);
+            }
+            else
+            {
+                _fleet.LoseDisk(machine);
+            }
             _fleet.Start(machine);
         }
         Prober.Invoke(RequestKind.Ordered);

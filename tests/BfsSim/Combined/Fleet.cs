@@ -138,6 +138,15 @@ internal sealed class Fleet(World world, SimRandom random)
         _savedWhenFull[machine.Address] = default;
     }
 
+    public void LoseImage(Machine machine)
+    {
+        world.Note($"replica {machine.Address} loses its image");
+        Restart(machine);
+        machine.Node.Disk.LoseImage();
+        (machine.Flaws, machine.MustReplay) = (machine.Flaws | Flaws.Damaged, default);
+        _savedWhenFull[machine.Address] = default;
+    }
+
     public void SetDiskFull(Machine machine, bool full)
     {
         world.Note($"the disk of replica {machine.Address} {(full ? "is full" : "has room")}");

@@ -19,6 +19,11 @@ internal static class TransferMutants
         {
             Test = "LargeTransferTests.A_state_below_the_low_water_mark_is_given_up_by_the_same_rule",
         },
+        new("transfer-survivor", "under --vote, a replica without its image believes a single other one", Source,
+            "BfsCore/Replication/Restart/LogReplay.cs", "isOldLog || needsSurvivor)", "isOldLog)")
+        {
+            Test = "SurvivorTests.Replicas_with_only_their_logs_that_are_told_to_vote_fetch_the_survivors_state",
+        },
         new("transfer-partial", "a saved step is marked as partial, so that no start takes it for a checkpoint", Source,
             Image, "IsPartial = State.IsPartial,", "IsPartial = false,")
         {

@@ -157,18 +157,20 @@ public sealed class LargeTransferTests
 
     /// <summary>The replica's log begins at the target, which it has helped to make stable.</summary>
     [Theory]
-    [InlineData(12, false)]
-    [InlineData(20, true)]
+    [InlineData(16, false)]
+    [InlineData(24, true)]
     public void A_state_below_the_low_water_mark_is_given_up_by_the_same_rule(int batches, bool isGivenUp)
     {
         using InMemoryCluster cluster = NewCluster(0);
-        Assert.NotNull(cluster.Invoke(FillingService.Range(0, Pages, 1)));
-        Repeat(cluster, FillingService.Range(0, 1, 1), batches - 1);
+        Repeat(cluster, FillingService.Range(0, 1, 1), 4);
+        byte[] content = cluster.Pages[Late].Read(0, (int)cluster.Pages[Late].SizeBytes).ToArray();
+        Assert.NotNull(cluster.Invoke(FillingService.Range(0, Pages, 2)));
+        Repeat(cluster, FillingService.Range(0, 1, 2), batches - 5);
         cluster.Replicas[Late].RestartLog();
-        cluster.Restart(Late);
+        cluster.Restart(Late, Images.Loaded(content, checkpoint: 4));
         Disk disk = CutOff(cluster);
         Replica late = cluster.Replicas[Late];
-        Assert.Equal((0, batches), (late.StableCheckpoint.Value, late.LowWaterMark.Value));
+        Assert.Equal((4, batches), (late.StableCheckpoint.Value, late.LowWaterMark.Value));
 
         cluster.Filter = (to, from, _) => (to, from) != (Late, 2);
         cluster.Pass(5_000_000);

@@ -27,36 +27,6 @@ public sealed class StateCheckingTests
         return cluster;
     }
 
-    /// <summary>
-    /// What <see cref="BfsCore.Hosting.Storage.StateFile"/> makes of an image that is not what it should be.
-    /// </summary>
-    private static PagedState Damaged(PagedState from, Action<byte[]> damage)
-    {
-        byte[] content = from.Read(0, (int)from.SizeBytes).ToArray();
-        damage(content);
-        PagedState image = Loaded(content, 0);
-        image.Distrust();
-        return image;
-    }
-
-    private static PagedState Loaded(byte[] content, long checkpoint)
-    {
-        var image = new PagedState(content.Length);
-        content.CopyTo(image.Modify(0, content.Length));
-        if (checkpoint == 0)
-        {
-            image.AmendFirstCheckpoint();
-        }
-        else
-        {
-            image.TakeCheckpoint(new SeqNum(checkpoint));
-            image.DiscardBefore(new SeqNum(checkpoint));
-        }
-        image.BeginSave(new SeqNum(checkpoint));
-        image.EndSave(saved: true);
-        return image;
-    }
-
     /// <summary>Undetected memory corruption.</summary>
     internal static Span<byte> Memory(PagedState state) =>
         MemoryMarshal.CreateSpan(ref MemoryMarshal.GetReference(state.Read(0, (int)state.SizeBytes)),
@@ -90,7 +60,7 @@ public sealed class StateCheckingTests
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Replicas[2].RestartLog();
-        PagedState image = Damaged(cluster.Pages[2], content => FlipBits(content, bits, bits));
+        PagedState image = Images.Damaged(cluster.Pages[2], content => FlipBits(content, bits, bits));
         long differ = PagesThatDiffer(cluster.Pages[0], image);
         cluster.Restart(2, image);
         Assert.False(cluster.Replicas[2].StateIsWhole);
@@ -156,7 +126,7 @@ public sealed class StateCheckingTests
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Replicas[2].RestartLog();
-        cluster.Restart(2, Damaged(cluster.Pages[2], _ => { }));
+        cluster.Restart(2, Images.Damaged(cluster.Pages[2], _ => { }));
         cluster.Pass(1_000_000);
         AssertWhole(cluster, 2);
         Assert.Equal(1, cluster.Replicas[2].Counters.StateTransfers);
@@ -168,7 +138,7 @@ public sealed class StateCheckingTests
     {
         using InMemoryCluster cluster = NewCluster();
         cluster.Logs[2] = new MemoryVoteLog();
-        cluster.Restart(2, Damaged(cluster.Pages[2], content => FlipBits(content, 7, 1000)));
+        cluster.Restart(2, Images.Damaged(cluster.Pages[2], content => FlipBits(content, 7, 1000)));
         cluster.Pass(1_000_000);
         AssertWhole(cluster, 2);
     }
@@ -195,7 +165,7 @@ public sealed class StateCheckingTests
         }
         cluster.Replicas[2].RestartLog();
         Assert.Equal(68, cluster.Replicas[2].StableCheckpoint.Value);
-        cluster.Restart(2, Loaded(old, 40));
+        cluster.Restart(2, Images.Loaded(old, 40));
         cluster.Pass(1_000_000);
         AssertWhole(cluster, 2);
         // Those that 28 operations filled, the reply's record, the table's header.
@@ -238,7 +208,8 @@ public sealed class StateCheckingTests
             Assert.NotNull(cluster.Invoke([(byte)'f', (byte)i]));
         }
         cluster.Replicas[2].RestartLog();
-        PagedState image = Damaged(new PagedState(cluster.Pages[2].SizeBytes), content => FlipBits(content, 3, 100));
+        PagedState image =
+            Images.Damaged(new PagedState(cluster.Pages[2].SizeBytes), content => FlipBits(content, 3, 100));
         cluster.Restart(2, image);
         AssertWhole(cluster, 2);
         Assert.Equal(0, cluster.Replicas[2].Counters.StateTransfers);

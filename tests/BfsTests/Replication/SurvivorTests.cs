@@ -50,6 +50,36 @@ public sealed class SurvivorTests
         Assert.DoesNotContain(cluster.Replicas, replica => replica.IsSilent);
     }
 
+    /// <param name="isDamaged">The images are there, but fail their digests; otherwise they are missing.</param>
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void Replicas_with_only_their_logs_that_are_told_to_vote_fetch_the_survivors_state(bool isDamaged,
+        bool isOneGone)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 },
+            speaks: ProtocolVersion.Latest).Start();
+        for (int i = 0; i < 20; i++)
+        {
+            Assert.NotNull(cluster.Invoke(s_add));
+        }
+        cluster.Pass(Second);
+        cluster.Restart(Survivor, vote: true);
+        for (int i = 0; i < Survivor; i++)
+        {
+            cluster.Replicas[i].RestartLog();
+            cluster.Restart(i, isDamaged ? Images.Damaged(cluster.Pages[i], bytes => bytes[^1]++) : null, vote: true);
+        }
+        if (isOneGone)
+        {
+            cluster.Ended.Add(0);
+        }
+        cluster.Pass(70 * Second, stepMicros: Second / 10);
+        Assert.Equal(21, Add(cluster));
+    }
+
     /// <summary>As in combined seed 810225. Each view on the way would take a timeout.</summary>
     [Theory]
     [InlineData(false)]
