@@ -9,6 +9,9 @@ internal sealed class KeyChanges(Run run, Clients clients)
     /// <summary>Each key takes the room of one of the keyring's 56 grants, and a repeated command adds a key.</summary>
     private const int MaxChanges = 20;
 
+    /// <summary>A <see cref="Listing"/> reads no file in a directory with such a name.</summary>
+    private const string Top = "rekeyed.0";
+
     private int _changes;
 
     /// <summary>The rewrite runs beside the episode's later faults, which may interrupt it.</summary>
@@ -19,6 +22,8 @@ internal sealed class KeyChanges(Run run, Clients clients)
         {
             return null;
         }
+        string quiet = $"{Top}/{_changes}";
+        clients.Founder(variant).Insist("rekey", "mkdir -p $1; seq 50000 >$0; sync $0", quiet, Top);
         Client author = clients.Founder(variant).Client;
         // A guest may not act as root, so its unlock has given it no grant, and opens no later key.
         foreach (Mount guest in clients.Working.Where(mount => mount.Client.IsGuest))
@@ -34,7 +39,7 @@ internal sealed class KeyChanges(Run run, Clients clients)
         });
         if (variant / 2 % 2 == 0)
         {
-            return new ActiveFault("started a new key");
+            return new ActiveFault("started a new key", Check: () => CheckQuietFile(quiet, variant, hasOldKey: true));
         }
         Task<Outcome> rewrite = Task.Factory.StartNew(
             () => Command.Run([.. run.Options.Bfs, "rewrite", author.MountPoint], () => run.IsOver),
@@ -43,7 +48,30 @@ internal sealed class KeyChanges(Run run, Clients clients)
         {
             run.Await("bfs rewrite", () => rewrite.IsCompleted ? null : "it still runs");
             // It may fail, because it leaves the files that keep changing.
-            run.Say($"  bfs rewrite: {rewrite.GetAwaiter().GetResult().Output.Split('\n')[^1]}");
+            Outcome outcome = rewrite.GetAwaiter().GetResult();
+            run.Say($"  bfs rewrite: {outcome.Output.Split('\n')[^1]}");
+            CheckQuietFile(quiet, variant, hasOldKey: outcome.Failed ? null : false);
         });
+    }
+
+    /// <summary>Another mount moves a file that nothing else has changed since before the new key.</summary>
+    /// <param name="hasOldKey">Null if an interrupted rewrite may have moved it.</param>
+    private void CheckQuietFile(string path, int variant, bool? hasOldKey)
+    {
+        Mount mount = clients.Founder(variant + 1);
+        bool Moves() => Command.Must([.. run.Options.Bfs, "rewrite", Path.Combine(mount.Client.MountPoint, path)])
+            .Contains("to the newest key", StringComparison.Ordinal);
+
+        bool hasMoved = Moves();
+        if (hasOldKey is { } expected && hasMoved != expected)
+        {
+            throw new SoakFailure(hasMoved ? $"bfs rewrite succeeded, but left {path} under an earlier key"
+                : $"the revocation has started no new key for {path}");
+        }
+        if (Moves())
+        {
+            throw new SoakFailure($"bfs rewrite has moved {path} twice");
+        }
+        mount.Insist("rekey", "seq 50000 | cmp - $0; rm $0", path);
     }
 }
