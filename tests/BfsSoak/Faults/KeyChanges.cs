@@ -12,6 +12,12 @@ internal sealed class KeyChanges(Run run, Clients clients)
     /// <summary>A <see cref="Listing"/> reads no file in a directory with such a name.</summary>
     private const string Top = "rekeyed.0";
 
+    /// <summary>Rewrites <see cref="Top"/>, and the entries of the root that a sed address selects.</summary>
+    private const string RewritePart = $$"""
+        cd "$0"
+        ls | sed -n "$1p" | xargs -d '\n' "${@:2}" rewrite {{Top}}
+        """;
+
     private int _changes;
 
     /// <summary>The rewrite runs beside the episode's later faults, which may interrupt it.</summary>
@@ -41,10 +47,12 @@ internal sealed class KeyChanges(Run run, Clients clients)
         {
             return new ActiveFault("started a new key", Check: () => CheckQuietFile(quiet, variant, hasOldKey: true));
         }
-        Task<Outcome> rewrite = Task.Factory.StartNew(
-            () => Command.Run([.. run.Options.Bfs, "rewrite", author.MountPoint], () => run.IsOver),
-            TaskCreationOptions.LongRunning);
-        return new ActiveFault("started a new key, and began to rewrite the drive", Check: () =>
+        // The drive grows with the run, and a rewrite of all of it would soon outlast the soak's waits.
+        string part = $"{1 + (variant / 4 % _changes)}~{_changes}";
+        string[] command = ["bash", "-euc", RewritePart, author.MountPoint, part, .. run.Options.Bfs];
+        Task<Outcome> rewrite =
+            Task.Factory.StartNew(() => Command.Run(command, () => run.IsOver), TaskCreationOptions.LongRunning);
+        return new ActiveFault($"started a new key, and began to rewrite 1/{_changes} of the drive", Check: () =>
         {
             run.Await("bfs rewrite", () => rewrite.IsCompleted ? null : "it still runs");
             // It may fail, because it leaves the files that keep changing.
