@@ -132,9 +132,12 @@ internal static unsafe partial class Posix
         }
     }
 
-    public static void WriteAt(int file, ReadOnlySpan<byte> data, long offset)
+    public static void WriteAt(int file, ReadOnlySpan<byte> data, long offset) =>
+        WriteUncopied(file, PageAligned(data), offset);
+
+    /// <summary>Only the kernel touches the data.</summary>
+    public static void WriteUncopied(int file, ReadOnlySpan<byte> data, long offset)
     {
-        data = PageAligned(data);
         for (int done = 0; done < data.Length;)
         {
             done += (int)Must(pwrite(file, data[done..], data.Length - done, offset + done), "pwrite");

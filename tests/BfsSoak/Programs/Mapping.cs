@@ -16,7 +16,7 @@ internal sealed unsafe partial class Mapping(int file, int length) : IDisposable
 
     public void Read(Span<byte> data, int offset)
     {
-        Posix.WriteAt(s_buffer, At(offset, data.Length), 0);
+        Posix.WriteUncopied(s_buffer, At(offset, data.Length), 0);
         Posix.ReadAt(s_buffer, data, 0);
     }
 

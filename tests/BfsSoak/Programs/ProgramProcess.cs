@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using BfsSoak.Checking;
@@ -8,7 +9,10 @@ namespace BfsSoak.Programs;
 /// <summary>The process of a <see cref="RandomProgram"/>, seen from the run.</summary>
 internal sealed class ProgramProcess
 {
+    private const int ShownLines = 20;
+
     private readonly Process _process;
+    private readonly ConcurrentQueue<string> _said = new();
     private readonly Lock _lock = new();
     private volatile int _ordered;
     private volatile int _complied;
@@ -25,6 +29,7 @@ internal sealed class ProgramProcess
             }
             else
             {
+                _said.Enqueue(line);
                 run.History.Add("soak", Step.Note, actor, line);
             }
         });
@@ -32,7 +37,8 @@ internal sealed class ProgramProcess
         {
             if (!_ending)
             {
-                run.Fail($"program {actor} has ended with code {_process.ExitCode}");
+                run.Fail($"program {actor} has ended with code {_process.ExitCode}:\n"
+                    + string.Join('\n', _said.TakeLast(ShownLines)));
             }
         };
         _process.EnableRaisingEvents = true;
