@@ -110,6 +110,12 @@ internal static class AvailabilityChecks
         {
             return clock;
         }
+        if (WithoutState(status) is var stateless && stateless.Length > status.Config.F)
+        {
+            return ($"the state of {Findings.Replicas(stateless)} is lost or damaged, and is not being fetched",
+                "recover no replica, and back up those that have a state; then see \"Lost state\" "
+                + "(docs/operate/operating.md)");
+        }
         const string logs = "read why in replica-N/replica.log, and test the network between the replicas' machines";
         if (status.ViewChanging)
         {
@@ -121,5 +127,13 @@ internal static class AvailabilityChecks
             ? ($"the state of {Findings.Replicas(fetching)} is still being fetched", "wait: bfs status --watch")
             : ($"requests wait in view {status.View}, whose primary is replica {status.Primary.Value}",
                 logs + ", and their disks");
+    }
+
+    /// <summary>A replica that has lost its image, but not its log, is not blank, and may even vote.</summary>
+    private static int[] WithoutState(ClusterStatus status)
+    {
+        bool hadState = status.Answers.Any(answer => answer is { StableCheckpoint: > 0 });
+        return [.. status.Answering.Where(i => status.Answers[i] is { Activity: ReplicaActivity.Diverged }
+            || (hadState && status.Answers[i] is { Activity: ReplicaActivity.Active, LastCommitted: 0 }))];
     }
 }

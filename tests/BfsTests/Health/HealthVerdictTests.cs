@@ -139,6 +139,28 @@ public sealed class HealthVerdictTests
         }
     }
 
+    [Theory]
+    [InlineData(true, 3)]
+    [InlineData(false, 3)]
+    [InlineData(false, 1)]
+    public void A_stall_with_more_than_f_lost_images_leads_to_the_manual(bool isDamaged, int lost)
+    {
+        var cluster = new ModelCluster { ExecutesFrom = TimeSpan.MaxValue };
+        cluster.Change = (i, claims) => i >= lost ? claims : claims with
+        {
+            Answer = claims.Answer!.Value with
+            {
+                Activity = isDamaged ? ReplicaActivity.Diverged : ReplicaActivity.Active,
+                ViewChanging = true,
+                LastCommitted = 0,
+                StableCheckpoint = 0,
+            },
+        };
+        HealthCheck found = cluster.Take().Checks.Single(check => check.Name == CheckNames.Execution);
+        Assert.Equal(Critical, found.Level);
+        Assert.Equal(lost > cluster.Config.F, found.Remedy!.Contains("Lost state", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void A_recovery_that_waits_for_a_rebuild_is_not_urged()
     {
