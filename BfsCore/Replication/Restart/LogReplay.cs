@@ -32,8 +32,9 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
         });
         // A checkpoint is logged as stable before it is saved: a log that lacks the image's is an old copy.
         bool isOldLog = records > 0 && core.Marks.Floor < image;
-        // Only a non-voting replica believes a single other one, which may have the last state.
-        bool needsSurvivor = core.Mode.IsForced && (machine.Diverged || core.Marks.Floor > machine.LastCommitted);
+        // Where replicas may lie, only a non-voting one believes a single other one, which may have the last state.
+        bool needsSurvivor = core.Mode.IsForced && core.Quorums.Lying > 0
+            && (machine.Diverged || core.Marks.Floor > machine.LastCommitted);
         if (lostVotes || isOldLog || needsSurvivor)
         {
             core.Mode.StopVoting();

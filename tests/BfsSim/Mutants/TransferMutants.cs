@@ -24,6 +24,11 @@ internal static class TransferMutants
         {
             Test = "SurvivorTests.Replicas_with_only_their_logs_that_are_told_to_vote_fetch_the_survivors_state",
         },
+        new("transfer-crash-survivor", "under --vote, a crash-only replica without its image goes on voting", Source,
+            "BfsCore/Replication/Restart/LogReplay.cs", " && core.Quorums.Lying > 0", "")
+        {
+            Test = "LostImageTests.A_crash_only_primary_keeps_what_only_its_log_has_though_its_transfer_ends_last",
+        },
         new("transfer-partial", "a saved step is marked as partial, so that no start takes it for a checkpoint", Source,
             Image, "IsPartial = State.IsPartial,", "IsPartial = false,")
         {
