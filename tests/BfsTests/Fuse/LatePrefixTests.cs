@@ -161,6 +161,30 @@ public sealed class LatePrefixTests : IDisposable
         Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
     }
 
+    /// <param name="isReportedLate">Another request in flight delays the report, except for a durable one.</param>
+    /// <param name="removes">A removal splits the late batch into parts.</param>
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_change_that_a_power_failure_has_refused_leaves_the_mount_writable(bool isReportedLate, bool removes)
+    {
+        Drive.ReportsLossLate = isReportedLate;
+        Assert.Equal(Errno.Ok, Holder.FsyncDirectory(Home));
+        _holders.Save(Holder, Home, "undone", "x");
+        Drive.Idle(0.02);
+        Drive[0].IsCutOff = true;
+        _holders.Save(Holder, Home, "undone", "y");
+        if (removes)
+        {
+            Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+        }
+        Drive.LosePower();
+        Drive[0].Reconnect();
+        Drive.Idle(10);
+        Assert.Equal((1, Errno.Ok), (Holder.Log.Count("rollback:"), Drive.Wait(Destroy("remove"))));
+    }
+
     [Fact]
     public void Each_refused_change_of_a_file_is_logged_and_counted()
     {
