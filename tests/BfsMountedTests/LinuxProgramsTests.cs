@@ -153,7 +153,7 @@ public sealed class LinuxProgramsTests : ClusterTest
                 for user in 4321 0; do
                     for mode in 6666 6676; do
                         echo content > file; chmod $mode file
-                        echo x | setpriv --reuid $user --regid $user --clear-groups $change file > /dev/null
+                        setpriv --reuid $user --regid $user --clear-groups $change file <<< x > /dev/null
                         stat -c %a file
                     done
                 done

@@ -344,7 +344,7 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     /// <returns>The result of the last part, which is not settled yet.</returns>
     private async ValueTask<InvokeResult> SendPartsAsync(MutationBatch batch)
     {
-        for (bool isFirst = true; ; isFirst = false)
+        while (true)
         {
             batch.CancelBlocked(Guard, Mismatches);
             if (batch.Unsettled == 0)
@@ -354,11 +354,8 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
             int count = batch.CountNextPart(Guard);
             bool isLast = count == batch.Unsettled;
             batch.Before = FileLimits.Late + (ulong)_grantedNanos;
-            Delivery delivery = isLast ? DeliveryOf(batch) : Delivery.Normal;
-            // A power failure may have made the batch late, and then its losses must not stop the mount. Only a durable
-            // reply is certain to follow the report of that rollback.
             InvokeResult reply = await inner.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body,
-                call: null, isFirst ? Delivery.Durable : delivery);
+                call: null, isLast ? DeliveryOf(batch) : Delivery.Normal);
             if (isLast || reply.Status == Errno.EAGAIN)
             {
                 return reply;
