@@ -35,6 +35,7 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     private readonly Stack<MutationBatch> _pool = new();
     private readonly Queue<Signal> _throttled = new();
     private readonly BackgroundWork _work = new();
+    private readonly RollbackBarrier _barrier = new(inner, self);
 
     // The last batch, and whether it still takes mutations.
     private MutationBatch? _last;
@@ -337,6 +338,7 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     /// </summary>
     private async ValueTask SendLateAsync(MutationBatch batch)
     {
+        await _barrier.PassAsync(batch.Last, _batches.Last(sent => sent.IsInFlight).Last);
         batch.Result = await SendPartsAsync(batch);
         SettleInOrder();
     }

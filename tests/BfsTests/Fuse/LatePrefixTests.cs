@@ -146,9 +146,12 @@ public sealed class LatePrefixTests : IDisposable
         Assert.Equal(0, Holder.Stack.LostMutations);
     }
 
-    [Fact]
-    public void A_removal_that_is_queued_during_a_power_failure_does_not_follow_the_undone_copy()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_removal_that_is_queued_during_a_power_failure_does_not_follow_the_undone_copy(bool isReportedLate)
     {
+        Drive.ReportsLossLate = isReportedLate;
         Assert.Equal(Errno.Ok, Holder.FsyncDirectory(Home));
         _holders.Save(Holder, Home, "copy", "x");
         Drive.Idle(0.02);

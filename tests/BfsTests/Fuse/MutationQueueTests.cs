@@ -291,6 +291,10 @@ public sealed class MutationQueueTests
         {
             TestDrive.RunContinuationsHere();
             Assert.InRange(operation.Length, 1, Limits.MaxOperationBytes);
+            if ((FileOp)operation.Span[0] == FileOp.Fsync)
+            {
+                return new(new InvokeResult(Errno.Ok, 0));
+            }
             Calls.Add(delivery);
             var task = new TaskCompletionSource<InvokeResult>();
             _underWay.Add((operation.ToArray(), body, task));
