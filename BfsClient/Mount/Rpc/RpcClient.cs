@@ -1,3 +1,5 @@
+using BfsCore.FileProtocol;
+
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>Sends the file protocol's operations, and pools the buffers that they are encoded in.</summary>
@@ -14,6 +16,17 @@ internal sealed class RpcClient(IRpcInvoker invoker) : IRpcInvoker
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null, Delivery delivery = Delivery.Normal) =>
         invoker.InvokeAsync(operation, readOnly, body, call, delivery | (call?.StandsFor ?? Delivery.Normal));
+
+    /// <summary>Sends an Fsync at once, whatever mutations are queued.</summary>
+    public async ValueTask<Errno> FsyncAsync(Credentials cred, FileHandle file, Delivery delivery)
+    {
+        OpBuffer buffer = Rent();
+        WireWriter writer = buffer.Begin(FileOp.Fsync, cred, file);
+        InvokeResult result =
+            await InvokeAsync(buffer.Written(writer).Operation, readOnly: false, buffer.Body, call: null, delivery);
+        Return(buffer);
+        return result.Status;
+    }
 
     public void CancelQueued(CallToken call) => invoker.CancelQueued(call);
 }

@@ -40,6 +40,9 @@ internal sealed class LossGuard
     public bool Blocks(Mutation mutation) => mutation.AcceptedLosses != _losses
         && (mutation.IsDestructive || (ChangesFile(mutation) && _incomplete.Contains(mutation.File)));
 
+    /// <summary>Whether the loss of a mutation would make the mount read-only now.</summary>
+    public bool WouldStop(Mutation mutation) => !IsReadOnly && NeedsUser(mutation);
+
     /// <summary>An acknowledged mutation has not taken effect.</summary>
     public void NoteLoss(Mutation mutation)
     {
@@ -52,8 +55,7 @@ internal sealed class LossGuard
         {
             _incomplete.Add(mutation.File);
         }
-        // A power failure hits every mount, and the drive must continue without an operator.
-        if (mutation.AcceptedLosses < _lossesAtRollback || _isEvicted)
+        if (!NeedsUser(mutation))
         {
             CountWithoutStopping();
             return;
@@ -78,6 +80,9 @@ internal sealed class LossGuard
 
     /// <summary>A user knows of the losses so far. Mutations that have begun stay blocked.</summary>
     public void Accept() => _acceptedLosses = _losses;
+
+    /// <summary>A power failure hits every mount, and the drive must continue without an operator.</summary>
+    private bool NeedsUser(Mutation lost) => lost.AcceptedLosses >= _lossesAtRollback && !_isEvicted;
 
     private void CountWithoutStopping()
     {

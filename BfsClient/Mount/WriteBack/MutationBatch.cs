@@ -140,6 +140,23 @@ internal sealed class MutationBatch(byte[] head)
         return end < 0 ? _mutations.Count : end;
     }
 
+    /// <summary>Whether <see cref="Settle"/> would make the mount read-only.</summary>
+    public bool WouldStop(InvokeResult result, int count, LossGuard guard)
+    {
+        WireReader reader = new(_body.AsSpan(0, result.BodyBytes));
+        _ = reader.U64();
+        for (int i = 0; i < count; i++)
+        {
+            (Errno status, _) = ReadResult(_mutations[i], result.Status, ref reader);
+            if (_mutations[i] is { Awaited: null, Mutation: var mutation } && LostMutation.IsLoss(mutation, status)
+                && guard.WouldStop(mutation))
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
     /// <summary>Compares the results with the predictions, and posts those that differ or are not leased.</summary>
     /// <param name="count">The result is that of the first so many unsettled mutations.</param>
     /// <returns>The drive's free blocks; null if the result lacks them.</returns>
@@ -150,13 +167,7 @@ internal sealed class MutationBatch(byte[] head)
         for (int i = 0; i < count; i++)
         {
             (Mutation mutation, FileHandle created, AwaitedMutation? awaited, _) = _mutations[i];
-            Errno status = result.Status != Errno.Ok ? result.Status : (Errno)reader.I32();
-            WireReader body = new(reader.Name());
-            MutationResult actual = status == Errno.Ok ? MutationResult.Read(mutation.Op, ref body) : default;
-            if (status == Errno.Ok && !(reader.Ok && body.Ok))
-            {
-                status = Errno.EIO;
-            }
+            (Errno status, MutationResult actual) = ReadResult(_mutations[i], result.Status, ref reader);
             if (awaited is not null)
             {
                 mutation.Result = actual;
@@ -164,11 +175,6 @@ internal sealed class MutationBatch(byte[] head)
                 continue;
             }
             bool isSame = status == Errno.Ok && actual.IsSameAs(mutation.Result);
-            // A file found in the place of one created here is another file. Otherwise only times may differ.
-            if (status == Errno.Ok && actual.Existed)
-            {
-                status = Errno.EIO;
-            }
             if (LostMutation.IsLoss(mutation, status))
             {
                 guard.NoteLoss(mutation);
@@ -191,6 +197,20 @@ internal sealed class MutationBatch(byte[] head)
         Waiters.Clear();
         _mutations.Clear();
         _operationBytes = _start;
+    }
+
+    private static (Errno Status, MutationResult Actual) ReadResult(Entry entry, Errno ofBatch, ref WireReader reader)
+    {
+        Errno status = ofBatch != Errno.Ok ? ofBatch : (Errno)reader.I32();
+        WireReader body = new(reader.Name());
+        if (status != Errno.Ok)
+        {
+            return (status, default);
+        }
+        var actual = MutationResult.Read(entry.Mutation.Op, ref body);
+        // A file found in the place of one created here is another file. Otherwise only times may differ.
+        bool isAnotherFile = entry.Awaited is null && actual.Existed;
+        return (reader.Ok && body.Ok && !isAnotherFile ? Errno.Ok : Errno.EIO, actual);
     }
 
     private int BytesOf(int count)

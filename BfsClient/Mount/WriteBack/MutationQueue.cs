@@ -10,7 +10,7 @@ namespace BfsClient.Mount.WriteBack;
 /// are in flight at a time; what is added meanwhile coalesces into the next.
 /// </summary>
 /// <param name="self">The credentials of the batches; each mutation has its own.</param>
-internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<TimeSpan, Action> after)
+internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<TimeSpan, Action> after)
 {
     /// <summary>How long a mutation is delayed so that others can join its batch, unless it is flushed.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(5);
@@ -35,7 +35,7 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     private readonly Stack<MutationBatch> _pool = new();
     private readonly Queue<Signal> _throttled = new();
     private readonly BackgroundWork _work = new();
-    private readonly RollbackBarrier _barrier = new(inner, self);
+    private readonly RollbackBarrier _barrier = new(rpc, self);
 
     // The last batch, and whether it still takes mutations.
     private MutationBatch? _last;
@@ -257,9 +257,9 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     {
         foreach (MutationBatch batch in _batches)
         {
-            if (batch.Retries > 0)
+            if (batch.Retries > 0 || _barrier.IsWaiting)
             {
-                // New batches would overtake the resent ones, endlessly.
+                // New batches would overtake the resent ones endlessly, or follow a loss that is not settled yet.
                 break;
             }
             if (batch.IsInFlight)
@@ -300,9 +300,9 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     {
         // Without some of its mutations a batch is out of turn.
         InvokeResult reply = batch.HasBlocked(Guard) ? new InvokeResult(Errno.EAGAIN, 0)
-            : await inner.InvokeAsync(batch.OperationOf(batch.Count), readOnly: false, batch.Body, call: null,
-                DeliveryOf(batch));
-        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch != _batches.Peek())
+            : await InvokeAsync(batch, batch.Count, DeliveryOf(batch));
+        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch != _batches.Peek()
+            && !_barrier.IsWaiting)
         {
             // The batch that it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
@@ -310,6 +310,20 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
         }
         batch.Result = reply;
         SettleInOrder();
+    }
+
+    /// <summary>Sends the first so many unsettled mutations.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<InvokeResult> InvokeAsync(MutationBatch batch, int count, Delivery delivery)
+    {
+        InvokeResult reply =
+            await rpc.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body, call: null, delivery);
+        // EAGAIN loses nothing yet, and EIO is a timeout, which the barrier would only repeat.
+        if (reply.Status is not (Errno.EAGAIN or Errno.EIO) && batch.WouldStop(reply, count, Guard))
+        {
+            await _barrier.PassAsync();
+        }
+        return reply;
     }
 
     private void SettleInOrder()
@@ -338,8 +352,8 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
     /// </summary>
     private async ValueTask SendLateAsync(MutationBatch batch)
     {
-        await _barrier.PassAsync(batch.Last, _batches.Last(sent => sent.IsInFlight).Last);
-        batch.Result = await SendPartsAsync(batch);
+        bool hasPassed = await _barrier.PassOnceAsync(batch.Last, _batches.Last(sent => sent.IsInFlight).Last);
+        batch.Result = hasPassed ? await SendPartsAsync(batch) : new InvokeResult(Errno.EIO, 0);
         SettleInOrder();
     }
 
@@ -356,8 +370,7 @@ internal sealed class MutationQueue(IRpcInvoker inner, Credentials self, Action<
             int count = batch.CountNextPart(Guard);
             bool isLast = count == batch.Unsettled;
             batch.Before = FileLimits.Late + (ulong)_grantedNanos;
-            InvokeResult reply = await inner.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body,
-                call: null, isLast ? DeliveryOf(batch) : Delivery.Normal);
+            InvokeResult reply = await InvokeAsync(batch, count, isLast ? DeliveryOf(batch) : Delivery.Normal);
             if (isLast || reply.Status == Errno.EAGAIN)
             {
                 return reply;

@@ -4,33 +4,37 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// A power failure may have made a batch late. Then the batch must destroy nothing, and its losses must not stop the
-/// mount. Only a durable reply is certain to follow the report of that rollback.
+/// A power failure may be why the replicas refuse a batch or a mutation. Then what follows must destroy nothing, and
+/// the losses must not stop the mount. Only a durable reply is certain to follow the report of that rollback.
 /// </summary>
-internal sealed class RollbackBarrier(IRpcInvoker inner, Credentials self)
+internal sealed class RollbackBarrier(RpcClient rpc, Credentials self)
 {
+    private int _waiting;
+
     // The last mutation whose refusal preceded a durable request.
     private long _checkedThrough;
 
-    /// <summary>Waits until a rollback that preceded the refusal of a batch has been reported.</summary>
-    /// <param name="last">The batch's last mutation.</param>
-    /// <param name="lastAnswered">The last mutation that has a reply. Their batches share one disk write.</param>
-    public async ValueTask PassAsync(long last, long lastAnswered)
+    public bool IsWaiting => _waiting > 0;
+
+    /// <summary>Waits until each rollback that preceded a reply so far has been reported.</summary>
+    /// <returns>False after the timeout of a soft mount, or an eviction.</returns>
+    public async ValueTask<bool> PassAsync()
     {
-        if (last > _checkedThrough)
-        {
-            _checkedThrough = lastAnswered;
-            await inner.InvokeAsync(EncodeFsync(), readOnly: false, new byte[FileLimits.MaxTransferBytes], call: null,
-                Delivery.Durable | Delivery.NoRecall);
-        }
+        _waiting++;
+        Errno status = await rpc.FsyncAsync(self, FileHandle.Root, Delivery.Durable | Delivery.NoRecall);
+        _waiting--;
+        return status != Errno.EIO;
     }
 
-    private byte[] EncodeFsync()
+    /// <summary>Like <see cref="PassAsync"/>, but batches that were refused together share one disk write.</summary>
+    /// <param name="last">The batch's last mutation.</param>
+    /// <param name="lastAnswered">The last mutation that has a reply.</param>
+    public async ValueTask<bool> PassOnceAsync(long last, long lastAnswered)
     {
-        byte[] operation = new byte[self.EncodedBytes + FileHandle.SizeBytes];
-        WireWriter writer = new(operation);
-        self.Write(ref writer, FileOp.Fsync);
-        writer.Handle(FileHandle.Root);
-        return operation;
+        if (last > _checkedThrough && await PassAsync())
+        {
+            _checkedThrough = lastAnswered;
+        }
+        return last <= _checkedThrough;
     }
 }

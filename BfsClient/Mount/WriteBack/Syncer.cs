@@ -42,7 +42,7 @@ internal sealed class Syncer(RpcClient rpc, MutationQueue queue, DelegationExten
             await queue.FlushAsync();
         }
         Errno status = !queue.IsEmpty && extent!.Covers(file) && await queue.SyncAsync()
-            ? Errno.Ok : await SendFsyncAsync(cred, file, Delivery.Durable);
+            ? Errno.Ok : await rpc.FsyncAsync(cred, file, Delivery.Durable);
         if (status == Errno.Ok)
         {
             unsynced?.MarkSynced(last);
@@ -56,20 +56,10 @@ internal sealed class Syncer(RpcClient rpc, MutationQueue queue, DelegationExten
         long last = unsynced!.Last;
         await queue.FlushAsync();
         // EIO is the timeout of a soft mount; any other status is a durable reply.
-        if (await SendFsyncAsync(cred, FileHandle.Root, Delivery.Durable | Delivery.NoRecall) != Errno.EIO)
+        if (await rpc.FsyncAsync(cred, FileHandle.Root, Delivery.Durable | Delivery.NoRecall) != Errno.EIO)
         {
             unsynced.MarkSynced(last);
         }
-    }
-
-    private async ValueTask<Errno> SendFsyncAsync(Credentials cred, FileHandle file, Delivery delivery)
-    {
-        OpBuffer buffer = rpc.Rent();
-        WireWriter writer = buffer.Begin(FileOp.Fsync, cred, file);
-        InvokeResult result =
-            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: false, buffer.Body, call: null, delivery);
-        rpc.Return(buffer);
-        return result.Status;
     }
 
     private void ScheduleSync()

@@ -209,6 +209,17 @@ public static partial class MutantList
         {
             Test = "LatePrefixTests.A_removal_fails_after_the_loss_until_the_mount_is_resumed",
         },
+        new("late-batch-precedes-report", "a late change that destroys waits for the report of a rollback",
+            "client-cache.md, Late changes", $"{WriteBackFiles}MutationQueue.cs",
+            "bool hasPassed = await", "bool hasPassed = batch.Count > 0 || await")
+        {
+            Test = "LatePrefixTests.A_removal_that_is_queued_during_a_power_failure_does_not_follow_the_undone_copy",
+        },
+        new("loss-precedes-report", "a power failure leaves a mount writable", "client-cache.md, Late changes",
+            $"{WriteBackFiles}MutationQueue.cs", "await _barrier.PassAsync();", "")
+        {
+            Test = "LatePrefixTests.A_batch_in_turn_that_relies_on_an_undone_rename_leaves_the_mount_writable",
+        },
         new("eviction-does-not-fence", "the replicas refuse an evicted mount", "file-protocol.md",
             "BfsReplica/Snfsd/Sessions/EndedSessions.cs",
             "=> volume.Super.Evicted.Contains(client);", "=> client < 0;")

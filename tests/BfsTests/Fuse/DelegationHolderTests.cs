@@ -21,7 +21,7 @@ public sealed class DelegationHolderTests : IDisposable
         _drive.Own.IsCutOff = true;
         _drive.Skip(TimeSpan.FromHours(1));
         Credentials root = new(0, 0, []);
-        _queue = new MutationQueue(_drive.Own, root, _drive.Timers.After);
+        _queue = new MutationQueue(new RpcClient(_drive.Own), root, _drive.Timers.After);
         InodeTable inodes = new(new Validity(_drive.Own, 0, () => 0), new DataCache(0), maxInodes: 64);
         _delegation = new Delegation(_drive.Own, _drive.Own, root, _queue, inodes, _drive.NowMicros,
             _drive.Timers.After);

@@ -189,6 +189,45 @@ public sealed class LatePrefixTests : IDisposable
     }
 
     [Fact]
+    public void A_batch_in_turn_that_relies_on_an_undone_rename_leaves_the_mount_writable()
+    {
+        Drive.ReportsLossLate = true;
+        Assert.False(Drive.Wait(Holder.Files.MkdirAsync(s_root, Home, Bytes("name"), 0x1ed)).Failed);
+        Assert.Equal(Errno.Ok, Holder.FsyncDirectory(Home));
+        // The rename of a directory bypasses the queue, so its loss leaves the next batch in turn.
+        Assert.Equal(Errno.Ok, Rename("name", "moved"));
+        Drive[0].IsCutOff = true;
+        _holders.Save(Holder, Home, "name", "x");
+        Drive.LosePower();
+        Drive[0].Reconnect();
+        Drive.Idle(10);
+        Assert.NotEqual(0, Holder.Log.Count("an acknowledged change is lost"));
+        Assert.Equal((1, Errno.Ok), (Holder.Log.Count("rollback:"), Drive.Wait(Destroy("remove"))));
+    }
+
+    [Fact]
+    public void A_power_failure_between_the_parts_of_a_late_batch_leaves_the_mount_writable()
+    {
+        Drive.ReportsLossLate = true;
+        CutOffAndCopy();
+        // Each rename begins a part.
+        Assert.Equal((Errno.Ok, Errno.Ok), (Rename("copy", "second"), Rename("second", "third")));
+        _holders.Save(Other, Home, "unrelated", "theirs");
+        Drive[0].Executing = () =>
+        {
+            if (Drive[0].Log is [.., FileOp.Fsync, FileOp.Changes])
+            {
+                Drive[0].Executing = null;
+                Drive.LosePower();
+            }
+        };
+        Drive[0].Reconnect();
+        Drive.Idle(10);
+        Assert.NotEqual(0, Holder.Log.Count("an acknowledged change is lost"));
+        Assert.Equal((1, Errno.Ok), (Holder.Log.Count("rollback:"), Drive.Wait(Destroy("remove"))));
+    }
+
+    [Fact]
     public void Each_refused_change_of_a_file_is_logged_and_counted()
     {
         Drive[0].IsCutOff = true;
@@ -216,6 +255,9 @@ public sealed class LatePrefixTests : IDisposable
     }
 
     private Errno Resume() => Drive.Wait(Holder.Stack.ResumeAsync(new CallToken()));
+
+    private Errno Rename(string from, string to) =>
+        Drive.Wait(Holder.Files.RenameAsync(s_root, Home, Bytes(from), Home, Bytes(to), RenameFlags.None));
 
     private OpenFile OpenOriginal() => Holder.Open(Holder.Find("warm7", Home).Value.Handle);
 

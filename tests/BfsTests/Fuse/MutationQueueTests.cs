@@ -24,7 +24,7 @@ public sealed class MutationQueueTests
     public MutationQueueTests()
     {
         _timers = new ManualTimers(() => _timeNanos);
-        _queue = new MutationQueue(_replicas, new Credentials(0, 0, []), _timers.After);
+        _queue = new MutationQueue(new RpcClient(_replicas), new Credentials(0, 0, []), _timers.After);
         EventPump.Drain(_queue.Mismatches, m => _settled.Add(((int)m.Mutation.File.Inode, m.Status)));
         EventPump.Drain(_queue.LateBatches, _ => _late++);
     }
@@ -35,6 +35,14 @@ public sealed class MutationQueueTests
         var file = new FileHandle((uint)_made++, 0);
         _queue.Add(_made, _timeNanos, default, new OpaqueMutation(FileOp.ReleaseOrphan, new Credentials(0, 0, []), file,
             new byte[Math.Max(0, bytes - s_headBytes)]));
+    }
+
+    private void AddRemoval()
+    {
+        RemoveMutation removal = new(FileOp.Unlink, new Credentials(0, 0, []), new FileHandle((uint)_made++, 0), [1],
+            new FilesInUse([], null));
+        _queue.Guard.Begin(removal, default);
+        _queue.Add(_made, _timeNanos, default, removal);
     }
 
     private void Pass(int millis)
@@ -171,6 +179,53 @@ public sealed class MutationQueueTests
         Assert.Equal(2, _settled.Count);
     }
 
+    [Theory]
+    [InlineData(Errno.Ok, 1, 3)]
+    [InlineData(Errno.EIO, 3, 0)]
+    public void Refused_batches_share_a_barrier_and_are_not_sent_without_it(Errno barrier, int barriers, int executed)
+    {
+        _replicas.BarrierReply = Task.FromResult(new InvokeResult(barrier, 0));
+        for (int i = 0; i < 3; i++)
+        {
+            Add(s_largest);
+        }
+        Pass(5);
+        while (_late == 0)
+        {
+            Assert.True(_replicas.Complete(Errno.EAGAIN));
+        }
+        while (_replicas.Complete(Errno.Ok))
+        {
+        }
+        Assert.Equal((true, barriers, executed), (_queue.IsEmpty, _replicas.Barriers, _replicas.Hits));
+        Assert.Equal(3 - executed, _settled.Count(settled => settled.Status == Errno.EIO));
+    }
+
+    [Fact]
+    public void No_batch_follows_a_loss_that_waits_for_the_barrier()
+    {
+        TaskCompletionSource<InvokeResult> barrier = new();
+        _replicas.BarrierReply = barrier.Task;
+        AddRemoval();
+        Pass(5);
+        _replicas.Complete(Errno.EINVAL);
+        AddRemoval();
+        Pass(5);
+        Assert.Equal((1, 0, false), (_replicas.Barriers, _replicas.Outstanding, _queue.Guard.IsReadOnly));
+        barrier.SetResult(new InvokeResult(Errno.Ok, 0));
+        Assert.Equal([(0, Errno.EINVAL), (1, Errno.ECANCELED)], _settled);
+        Assert.True(_queue.Guard.IsReadOnly);
+    }
+
+    [Fact]
+    public void A_batch_that_has_timed_out_waits_for_no_barrier()
+    {
+        AddRemoval();
+        Pass(5);
+        _replicas.Complete(Errno.EIO);
+        Assert.Equal((0, true), (_replicas.Barriers, _queue.Guard.IsReadOnly));
+    }
+
     [Fact]
     public async Task A_sync_makes_only_unsent_batches_durable()
     {
@@ -280,6 +335,10 @@ public sealed class MutationQueueTests
 
         public List<Delivery> Calls { get; } = [];
 
+        public int Barriers { get; private set; }
+
+        public Task<InvokeResult> BarrierReply { get; set; } = Task.FromResult(new InvokeResult(Errno.Ok, 0));
+
         public int MostOutstanding { get; private set; }
 
         public void CancelQueued(CallToken call)
@@ -293,7 +352,8 @@ public sealed class MutationQueueTests
             Assert.InRange(operation.Length, 1, Limits.MaxOperationBytes);
             if ((FileOp)operation.Span[0] == FileOp.Fsync)
             {
-                return new(new InvokeResult(Errno.Ok, 0));
+                Barriers++;
+                return new(BarrierReply);
             }
             Calls.Add(delivery);
             var task = new TaskCompletionSource<InvokeResult>();
