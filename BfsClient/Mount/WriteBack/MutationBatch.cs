@@ -140,6 +140,9 @@ internal sealed class MutationBatch(byte[] head)
         return end < 0 ? _mutations.Count : end;
     }
 
+    /// <summary>Whether the first so many unsettled mutations are all removals.</summary>
+    public bool OnlyRemoves(int count) => _mutations.Take(count).All(entry => entry.Mutation is RemoveMutation);
+
     /// <summary>Whether <see cref="Settle"/> would make the mount read-only.</summary>
     public bool WouldStop(InvokeResult result, int count, LossGuard guard)
     {

@@ -298,11 +298,11 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask SendAsync(MutationBatch batch)
     {
+        bool mayOvertake = batch != _batches.Peek();
         // Without some of its mutations a batch is out of turn.
         InvokeResult reply = batch.HasBlocked(Guard) ? new InvokeResult(Errno.EAGAIN, 0)
             : await InvokeAsync(batch, batch.Count, DeliveryOf(batch));
-        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch != _batches.Peek()
-            && !_barrier.IsWaiting)
+        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && mayOvertake && !_barrier.IsWaiting)
         {
             // The batch that it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
@@ -318,7 +318,7 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     {
         InvokeResult reply =
             await rpc.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body, call: null, delivery);
-        // EAGAIN loses nothing yet, and EIO is a timeout, which the barrier would only repeat.
+        // EAGAIN loses nothing yet, and after EIO the barrier would fail too.
         if (reply.Status is not (Errno.EAGAIN or Errno.EIO) && batch.WouldStop(reply, count, Guard))
         {
             await _barrier.PassAsync();
@@ -370,7 +370,9 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
             int count = batch.CountNextPart(Guard);
             bool isLast = count == batch.Unsettled;
             batch.Before = FileLimits.Late + (ulong)_grantedNanos;
-            InvokeResult reply = await InvokeAsync(batch, count, isLast ? DeliveryOf(batch) : Delivery.Normal);
+            // No count stops the next late part if a power failure undoes this one, on which it may rely.
+            bool isDurable = (isLast && batch.IsDurable) || !batch.OnlyRemoves(count);
+            InvokeResult reply = await InvokeAsync(batch, count, isDurable ? Delivery.Durable : Delivery.Normal);
             if (isLast || reply.Status == Errno.EAGAIN)
             {
                 return reply;

@@ -17,7 +17,7 @@ internal sealed class RollbackBarrier(RpcClient rpc, Credentials self)
     public bool IsWaiting => _waiting > 0;
 
     /// <summary>Waits until each rollback that preceded a reply so far has been reported.</summary>
-    /// <returns>False after the timeout of a soft mount, or an eviction.</returns>
+    /// <returns>False if the mount is evicted, or its key is superseded.</returns>
     public async ValueTask<bool> PassAsync()
     {
         _waiting++;

@@ -215,6 +215,11 @@ public static partial class MutantList
         {
             Test = "LatePrefixTests.A_removal_that_is_queued_during_a_power_failure_does_not_follow_the_undone_copy",
         },
+        new("late-copy-not-durable", "a late removal does not follow a copy that a power failure has undone",
+            "client-cache.md, Late changes", $"{WriteBackFiles}MutationQueue.cs", " || !batch.OnlyRemoves(count)", "")
+        {
+            Test = "LatePrefixTests.A_power_failure_does_not_undo_a_late_copy_before_the_removal",
+        },
         new("loss-precedes-report", "a power failure leaves a mount writable", "client-cache.md, Late changes",
             $"{WriteBackFiles}MutationQueue.cs", "await _barrier.PassAsync();", "")
         {

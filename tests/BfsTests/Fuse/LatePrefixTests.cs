@@ -195,7 +195,8 @@ public sealed class LatePrefixTests : IDisposable
         Assert.False(Drive.Wait(Holder.Files.MkdirAsync(s_root, Home, Bytes("name"), 0x1ed)).Failed);
         Assert.Equal(Errno.Ok, Holder.FsyncDirectory(Home));
         // The rename of a directory bypasses the queue, so its loss leaves the next batch in turn.
-        Assert.Equal(Errno.Ok, Rename("name", "moved"));
+        Assert.Equal(Errno.Ok,
+            Drive.Wait(Holder.Files.RenameAsync(s_root, Home, Bytes("name"), Home, Bytes("moved"), RenameFlags.None)));
         Drive[0].IsCutOff = true;
         _holders.Save(Holder, Home, "name", "x");
         Drive.LosePower();
@@ -205,24 +206,32 @@ public sealed class LatePrefixTests : IDisposable
         Assert.Equal((1, Errno.Ok), (Holder.Log.Count("rollback:"), Drive.Wait(Destroy("remove"))));
     }
 
+    /// <param name="pauseSeconds">A pause puts the removal into a batch of its own.</param>
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 0)]
+    [InlineData(true, 0.02)]
+    public void A_power_failure_does_not_undo_a_late_copy_before_the_removal(bool isReportedLate, double pauseSeconds)
+    {
+        Drive.ReportsLossLate = isReportedLate;
+        CutOffAndCopy();
+        Drive.Idle(pauseSeconds);
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+        LosePowerAfterTheFirstLatePart();
+        Assert.Equal(("x", null), (Load(Other, Home, "copy"), Load(Other, Home, "warm7")));
+    }
+
     [Fact]
-    public void A_power_failure_between_the_parts_of_a_late_batch_leaves_the_mount_writable()
+    public void A_late_part_that_relies_on_an_undone_removal_leaves_the_mount_writable()
     {
         Drive.ReportsLossLate = true;
-        CutOffAndCopy();
-        // Each rename begins a part.
-        Assert.Equal((Errno.Ok, Errno.Ok), (Rename("copy", "second"), Rename("second", "third")));
-        _holders.Save(Other, Home, "unrelated", "theirs");
-        Drive[0].Executing = () =>
-        {
-            if (Drive[0].Log is [.., FileOp.Fsync, FileOp.Changes])
-            {
-                Drive[0].Executing = null;
-                Drive.LosePower();
-            }
-        };
-        Drive[0].Reconnect();
-        Drive.Idle(10);
+        _holders.Save(Holder, Home, "warm6", "w");
+        Drive.Idle(0.02);
+        Drive[0].IsCutOff = true;
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+        Assert.Equal(Errno.Ok, Drive.Wait(Holder.Files.UnlinkAsync(s_root, Home, Bytes("warm5"))));
+        _holders.Save(Holder, Home, "warm7", "new");
+        LosePowerAfterTheFirstLatePart();
         Assert.NotEqual(0, Holder.Log.Count("an acknowledged change is lost"));
         Assert.Equal((1, Errno.Ok), (Holder.Log.Count("rollback:"), Drive.Wait(Destroy("remove"))));
     }
@@ -254,10 +263,23 @@ public sealed class LatePrefixTests : IDisposable
         Drive.Idle(0.5);
     }
 
-    private Errno Resume() => Drive.Wait(Holder.Stack.ResumeAsync(new CallToken()));
+    private void LosePowerAfterTheFirstLatePart()
+    {
+        _holders.Save(Other, Home, "unrelated", "theirs");
+        Drive[0].Executing = () =>
+        {
+            if (Drive[0].Log is [.., FileOp.Fsync, FileOp.Changes])
+            {
+                Drive[0].Executing = null;
+                Drive.LosePower();
+            }
+        };
+        Drive[0].Reconnect();
+        Drive.Idle(10);
+        Assert.Null(Drive[0].Executing);
+    }
 
-    private Errno Rename(string from, string to) =>
-        Drive.Wait(Holder.Files.RenameAsync(s_root, Home, Bytes(from), Home, Bytes(to), RenameFlags.None));
+    private Errno Resume() => Drive.Wait(Holder.Stack.ResumeAsync(new CallToken()));
 
     private OpenFile OpenOriginal() => Holder.Open(Holder.Find("warm7", Home).Value.Handle);
 

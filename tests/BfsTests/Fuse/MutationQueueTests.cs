@@ -137,6 +137,18 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
+    public void A_batch_that_overtook_another_is_not_late_if_their_replies_arrive_in_order()
+    {
+        Add(s_largest);
+        Add(s_largest);
+        Pass(5);
+        _replicas.Complete(Errno.Ok);
+        _replicas.Complete(Errno.EAGAIN);
+        _replicas.Complete(Errno.Ok);
+        Assert.Equal((0, 0, 2), (_late, _replicas.Barriers, _replicas.Hits));
+    }
+
+    [Fact]
     public void New_batches_wait_for_resent_ones()
     {
         for (int i = 0; i < 3; i++)
@@ -218,7 +230,7 @@ public sealed class MutationQueueTests
     }
 
     [Fact]
-    public void A_batch_that_has_timed_out_waits_for_no_barrier()
+    public void A_batch_of_a_mount_that_has_given_up_waits_for_no_barrier()
     {
         AddRemoval();
         Pass(5);
