@@ -1,5 +1,5 @@
 # The stages of release-check.sh. Each calls "step NAME COMMAND..." for its steps, which run in the project's directory.
-# A step's function runs without "set -e". release-check.sh sets logs, suites and cases.
+# A step's function runs without "set -e". release-check.sh sets logs, the step's log, suites and cases.
 
 stages=(readme promises cases trials conformance models fuzzers combined crash-only profiles soak mutants figures)
 
@@ -145,11 +145,11 @@ stage_profiles() {
   done
 }
 
-# soak ARGUMENT...: with the programs that it needs on a new machine.
+# soak ARGUMENT...: with the programs that it needs on a new machine. The logs stay, since a run cannot be repeated.
 soak() {
   need_programs fusermount3:fuse3 git:git gcc:gcc make:make sqlite3:sqlite3 rsync:rsync ip:iproute2 nft:nftables \
     tcpdump:tcpdump python3:python3
-  scripts/soak.sh "$@"
+  scripts/soak.sh "$@" --keep "${log%.log}"
 }
 
 stage_soak() {
