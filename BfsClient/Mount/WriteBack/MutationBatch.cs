@@ -73,6 +73,9 @@ internal sealed class MutationBatch(byte[] head)
     /// <summary>How often it was out of turn.</summary>
     public int Retries { get; set; }
 
+    /// <summary>It was last sent while an earlier batch was unsettled.</summary>
+    public bool MayOvertake { get; set; }
+
     public bool IsInFlight { get; set; }
 
     /// <summary>

@@ -298,11 +298,11 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask SendAsync(MutationBatch batch)
     {
-        bool mayOvertake = batch != _batches.Peek();
+        batch.MayOvertake = batch != _batches.Peek();
         // Without some of its mutations a batch is out of turn.
         InvokeResult reply = batch.HasBlocked(Guard) ? new InvokeResult(Errno.EAGAIN, 0)
             : await InvokeAsync(batch, batch.Count, DeliveryOf(batch));
-        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && mayOvertake && !_barrier.IsWaiting)
+        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch.MayOvertake && !_barrier.IsWaiting)
         {
             // The batch that it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
@@ -339,19 +339,20 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
             if (!_batches.Any(batch => batch is { IsInFlight: true, Result: null }))
             {
                 first.Result = null;
-                LateBatches.Post(default);
-                _work.Start(SendLateAsync(first));
+                // Late requests wait for the disks, which a holder must not: its recall could expire meanwhile.
+                _work.Start(first.MayOvertake ? SendAsync(first) : SendLateAsync(first));
             }
             return;
         }
     }
 
     /// <summary>
-    /// Resends a batch that arrived out of order, or after the delegation had ended. It is executed whatever the
-    /// replicas' count, but not over what others have changed since the grant.
+    /// Resends a batch that was refused although all earlier ones had their results, as after the delegation's end. It
+    /// is executed whatever the replicas' count, but not over what others have changed since the grant.
     /// </summary>
     private async ValueTask SendLateAsync(MutationBatch batch)
     {
+        LateBatches.Post(default);
         bool hasPassed = await _barrier.PassOnceAsync(batch.Last, _batches.Last(sent => sent.IsInFlight).Last);
         batch.Result = hasPassed ? await SendPartsAsync(batch) : new InvokeResult(Errno.EIO, 0);
         SettleInOrder();

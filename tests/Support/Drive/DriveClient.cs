@@ -34,6 +34,9 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
     /// <summary>Replies and breaks of the lease arrive when time passes next, and not at once.</summary>
     public bool RepliesLater { get; set; }
 
+    /// <summary>How much longer the reply to a durable request takes, if replies arrive later.</summary>
+    public TimeSpan DiskTime { get; set; }
+
     public bool HasLease { get; set; } = true;
 
     public bool AreResultsLeased { get; set; } = true;
@@ -102,7 +105,7 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         byte[] result = invocation.Result ?? invocation.Execute();
         if (RepliesLater)
         {
-            await Signal.After(drive.Timers.After, TimeSpan.Zero);
+            await Signal.After(drive.Timers.After, durable ? DiskTime : TimeSpan.Zero);
         }
         if (HasLost && (drive.ReportsLossLate ? durable : !readOnly))
         {
