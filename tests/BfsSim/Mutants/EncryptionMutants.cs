@@ -9,6 +9,7 @@ internal static class EncryptionMutants
     private const string Rules = "BfsReplica/Snfsd/Access/EncryptionRules.cs";
     private const string Keyrings = "BfsClient/Mount/Vfs/KeyringOperations.cs";
     private const string BlockTest = "FormatTests.A_block_decrypts_only_unchanged_and_in_its_place";
+    private const string RefusalTest = "EncryptedNameTests.The_replicas_refuse_the_operations_of_an_earlier_release";
 
     public static Mutant[] All { get; } =
     [
@@ -30,7 +31,7 @@ internal static class EncryptionMutants
         new("plaintext-write", "replicas refuse plaintext for an encrypted file", Replicas, Rules,
             "(hasBlocks && IsAligned(offset)", "(IsAligned(offset)")
         {
-            Test = "EncryptedNameTests.The_replicas_refuse_the_operations_of_an_earlier_release",
+            Test = RefusalTest,
         },
         new("plaintext-name", "replicas accept new names only under a directory's present key", Replicas, Rules,
             "StoredName.KeyOf(name) == directory.Encryption.Key", "true")
@@ -46,7 +47,7 @@ internal static class EncryptionMutants
         new("encrypted-hole", "replicas refuse a hole in a part of an encrypted block", Replicas, Rules,
             "!file.IsRegular || IsAligned(offset)", "true")
         {
-            Profile = SimProfiles.EncryptionName,
+            Test = RefusalTest,
         },
         new("block-version", "a block is replaced only in the version that its writer saw", "encryption.md, Writing",
             "BfsReplica/Snfsd/Operations/BlockOperation.cs",
