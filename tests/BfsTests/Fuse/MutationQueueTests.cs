@@ -148,6 +148,60 @@ public sealed class MutationQueueTests
         Assert.Equal((0, 0, 2), (_late, _replicas.Barriers, _replicas.Hits));
     }
 
+    /// <summary>Executes all but the first operation in flight, until they are no longer resent.</summary>
+    private void ExhaustRetries()
+    {
+        while (_replicas.Outstanding > 1)
+        {
+            _replicas.Complete(Errno.Ok, index: 1);
+        }
+    }
+
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 2)]
+    public void A_batch_without_retries_has_one_attempt_in_turn_and_executes_once(bool isRefused, int late)
+    {
+        for (int i = 0; i < 3; i++)
+        {
+            Add(s_largest);
+        }
+        Pass(5);
+        ExhaustRetries();
+        _replicas.Complete(Errno.Ok);
+        for (int i = 0; i < 2; i++)
+        {
+            Assert.Equal(1, _replicas.Outstanding);
+            if (isRefused)
+            {
+                _replicas.Complete(Errno.EAGAIN);
+            }
+            _replicas.Complete(Errno.Ok);
+        }
+        Assert.Equal((true, late), (_queue.IsEmpty, _late));
+        Assert.Equal([0, 1, 2], _replicas.Executed);
+    }
+
+    [Fact]
+    public void A_batch_without_retries_sends_no_removal_after_a_loss()
+    {
+        AddRemoval();
+        Pass(5);
+        Add(100);
+        AddRemoval();
+        Pass(5);
+        Add(100);
+        Pass(5);
+        ExhaustRetries();
+        _replicas.Complete(Errno.EINVAL);
+        while (_replicas.Complete(Errno.Ok))
+        {
+        }
+        Assert.Equal([(0, Errno.EINVAL), (2, Errno.ECANCELED)], _settled);
+        Assert.Equal([0, 1, 3], _replicas.Executed);
+        Assert.Equal((true, 2), (_queue.IsEmpty, _late));
+    }
+
     [Fact]
     public void New_batches_wait_for_resent_ones()
     {
