@@ -308,6 +308,10 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
             _work.Start(SendAsync(batch));
             return;
         }
+        if (reply.Status != Errno.EAGAIN)
+        {
+            _barrier.NoteExecutedInTurn();
+        }
         batch.Result = reply;
         SettleInOrder();
     }

@@ -37,4 +37,7 @@ internal sealed class RollbackBarrier(RpcClient rpc, Credentials self)
         }
         return last <= _checkedThrough;
     }
+
+    /// <summary>A power failure may undo that batch, so later refusals cannot share an earlier barrier.</summary>
+    public void NoteExecutedInTurn() => _checkedThrough = 0;
 }

@@ -220,6 +220,11 @@ public static partial class MutantList
         {
             Test = "LatePrefixTests.A_power_failure_does_not_undo_a_late_copy_before_the_removal",
         },
+        new("barrier-outlives-batch", "a barrier does not cover a batch that executes in turn after it",
+            "client-cache.md, Late changes", $"{WriteBackFiles}MutationQueue.cs", "_barrier.NoteExecutedInTurn();", "")
+        {
+            Test = "ResentBatchFaultTests.A_power_failure_at_any_request_destroys_no_original",
+        },
         new("loss-precedes-report", "a power failure leaves a mount writable", "client-cache.md, Late changes",
             $"{WriteBackFiles}MutationQueue.cs", "await _barrier.PassAsync();", "")
         {

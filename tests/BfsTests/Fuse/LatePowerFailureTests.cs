@@ -1,3 +1,4 @@
+using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;
 using static BfsTests.Fuse.PartialHolders;
@@ -18,22 +19,31 @@ public sealed class LatePowerFailureTests
     [InlineData(8, true)]
     [InlineData(9, false)]
     [InlineData(9, true)]
-    public void A_power_failure_at_any_late_request_destroys_no_content(int version, bool isReportedLate)
+    public void A_power_failure_at_any_late_request_destroys_no_content(int version, bool isReportedLate) =>
+        RunAtEachRequest(version, isReportedLate, keepsDelegation: false);
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_power_failure_among_late_requests_and_others_in_turn_destroys_no_content(bool isReportedLate) =>
+        RunAtEachRequest(ProtocolVersion.Latest, isReportedLate, keepsDelegation: true);
+
+    private static void RunAtEachRequest(int version, bool isReportedLate, bool keepsDelegation)
     {
-        for (ulong seed = 1; seed <= 12; seed++)
+        for (ulong seed = 1; seed <= 24; seed++)
         {
             int requests = 0;
-            while (Run(version, isReportedLate, seed, requests))
+            while (Run(version, isReportedLate, keepsDelegation, seed, requests))
             {
                 requests++;
             }
-            Assert.True(requests > 2, $"seed {seed} sent nothing late");
+            Assert.True(requests > (keepsDelegation ? 0 : 2), $"seed {seed} sent too few requests");
         }
     }
 
     /// <param name="requests">How many requests of the holder precede the power failure.</param>
     /// <returns>Whether the holder has sent more than those.</returns>
-    private static bool Run(int version, bool isReportedLate, ulong seed, int requests)
+    private static bool Run(int version, bool isReportedLate, bool keepsDelegation, ulong seed, int requests)
     {
         using PartialHolders holders = new(version);
         (TestDrive drive, TimedMount holder, FileHandle home) = (holders.Drive, holders.Mounts[0], holders.Homes[0]);
@@ -49,9 +59,12 @@ public sealed class LatePowerFailureTests
         for (int i = 0; i < Steps; i++)
         {
             Move(holders, contents, random);
-            drive.Idle(random.PerMille(300) ? 0.01 : 0);
+            drive.Idle(random.PerMille(keepsDelegation ? 800 : 300) ? 0.01 : 0);
         }
-        holders.Save(holders.Mounts[1], home, "unrelated", "theirs");
+        if (!keepsDelegation)
+        {
+            holders.Save(holders.Mounts[1], home, "unrelated", "theirs");
+        }
         drive[0].Executing = () =>
         {
             if (requests-- == 0)
@@ -59,6 +72,10 @@ public sealed class LatePowerFailureTests
                 drive.LosePower();
             }
         };
+        if (keepsDelegation)
+        {
+            ReorderAndRefuse(drive, random);
+        }
         drive[0].Reconnect();
         drive.Idle(0.5);
         drive[0].Executing = null;
@@ -71,6 +88,25 @@ public sealed class LatePowerFailureTests
         Assert.True(found.Contains("a") && found.Contains("b") && found.Contains("c"), context);
         Assert.True(holder.Log.Count("rollback:") > 0 || found.SequenceEqual(contents), context);
         return requests < 0;
+    }
+
+    /// <summary>Batches overtake each other, and the replicas refuse some although they are in turn.</summary>
+    private static void ReorderAndRefuse(TestDrive drive, SimRandom random)
+    {
+        drive.Idle(0.01);
+        while (drive[0].Outstanding > 1 && random.PerMille(950))
+        {
+            drive[0].CompleteLast();
+        }
+        for (int refusals = 0; drive[0].Outstanding > 0;)
+        {
+            if (refusals < 3 && random.PerMille(200))
+            {
+                refusals++;
+                drive[0].FailNext(FileOp.Changes, Errno.EAGAIN);
+            }
+            drive[0].Advance(random);
+        }
     }
 
     /// <summary>Copies, renames or removes a file, and leaves each content under at least one name.</summary>

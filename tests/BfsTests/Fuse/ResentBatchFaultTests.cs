@@ -57,6 +57,7 @@ public sealed class ResentBatchFaultTests
     {
         using PartialHolders holders = new();
         (TestDrive drive, TimedMount holder, FileHandle home) = (holders.Drive, holders.Mounts[0], holders.Homes[0]);
+        holders.Fill(0, "original", 2);
         Assert.Equal(Errno.Ok, holder.FsyncDirectory(home));
         QueueOvertakingMoves(holders);
         if (first == FirstBatch.Revoked)
@@ -87,8 +88,8 @@ public sealed class ResentBatchFaultTests
         for (int i = 0; i < 2; i++)
         {
             string? copy = Load(holders.Mounts[2], home, $"copy{i}");
-            string? original = Load(holders.Mounts[2], home, $"warm{i}");
-            Assert.True(copy == "x" || original == "x", $"{context}: warm{i} and copy{i} are both gone");
+            string? original = Load(holders.Mounts[2], home, $"original{i}");
+            Assert.True(copy == "x" || original == "x", $"{context}: original{i} and copy{i} are both gone");
             Assert.True(left < 0 || (copy, original, holder.Stack.LostMutations) is ("x", null, 0), context);
         }
         return left < 0;
@@ -104,7 +105,7 @@ public sealed class ResentBatchFaultTests
         {
             holders.Save(holder, home, $"copy{i}", "x");
             drive.Idle(0.01);
-            Assert.Equal(Errno.Ok, drive.Wait(holder.Files.UnlinkAsync(LoopMount.Root, home, Bytes($"warm{i}"))));
+            Assert.Equal(Errno.Ok, drive.Wait(holder.Files.UnlinkAsync(LoopMount.Root, home, Bytes($"original{i}"))));
             drive.Idle(0.01);
         }
         Assert.Equal(5, drive[0].Outstanding);
