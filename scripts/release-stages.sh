@@ -153,8 +153,8 @@ soak() {
 }
 
 stage_soak() {
-  step coded-encrypted soak --minutes 60 --data coded --encrypted --search --size 1G
-  step copies soak --minutes 20 --data copies
+  step coded-encrypted soak --minutes 60 --data coded --encrypted --search --size 4G
+  step copies soak --minutes 20 --data copies --size 2G
   # A chunk's slot is reused after a minute. Pages are allocated in a circle, so their drive must be small.
   step reused-slots soak --minutes 15 --data coded --size 384M --faults power
   step reused-pages soak --minutes 20 --data pages --size 256M --faults power

@@ -1,9 +1,14 @@
+using BfsClient.Commands.Terminal;
+
 namespace BfsSoak.Machines;
 
 /// <summary>An ext4 file system on a loop device, which can fill up and lose what was not synced.</summary>
 internal sealed class Disk(Run run, string image, string mountPoint)
 {
-    private const string Size = "1500M";
+    private const long MinBytes = 1500L << 20;
+
+    /// <summary>For a replica's log and journal.</summary>
+    private const long SpareBytes = 450L << 20;
 
     private string Ballast => Path.Combine(mountPoint, "ballast");
 
@@ -26,7 +31,11 @@ internal sealed class Disk(Run run, string image, string mountPoint)
 
     public void Create()
     {
-        Command.Must("truncate", "-s", Size, image);
+        // "bfs cluster init" explains a size that is none.
+        long driveBytes = ByteSize.Parse(run.Options.FirstSize) ?? 0;
+        // A twentieth is for ext4's own journal and tables.
+        long bytes = Math.Max(MinBytes, driveBytes + (driveBytes / 20) + SpareBytes);
+        Command.Must("truncate", "-s", $"{bytes}", image);
         Command.Must("mkfs.ext4", "-q", "-m", "0", "-N", "8192", "-E", "lazy_journal_init=1", image);
         Attach();
     }
