@@ -107,7 +107,14 @@ internal sealed class Reversion(Run run, Clients clients, Snapshots snapshots)
         run.Sleep(CacheMillis);
         foreach (Mount mount in clients.Founders)
         {
-            Listing.Compare(run, Path.Combine(mount.Client.MountPoint, Tree), expected, "what was restored");
+            string tree = Path.Combine(mount.Client.MountPoint, Tree);
+            AwaitMovedDirectory(Path.Combine(tree, "a/inner"));
+            Listing.Compare(run, tree, expected, "what was restored");
         }
     }
+
+    /// <summary>Linux moves its dentry only while no program of the mount renames between directories.</summary>
+    private void AwaitMovedDirectory(string path) => run.Retry("the kernel's move of a directory", () =>
+        Command.Run("env", "LC_ALL=C", "stat", path).Output is var said
+        && said.Contains("Stale file handle", StringComparison.Ordinal) ? said : null);
 }
