@@ -160,7 +160,11 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         Outcome<FileAttributes> linked =
             path != Errno.Ok ? path : await files.LinkAsync(request.Caller, file, request.Node, name);
         ReplyNamed(request, name, stamp, isFirst && linked.Error == Errno.ENOENT ? Errno.ESTALE : linked);
-        if (linked.Failed)
+        if (!linked.Failed || (!isFirst && linked.Error == Errno.ENOENT))
+        {
+            paths.Retries.End(thread);
+        }
+        else
         {
             // The retry does not look up a source that was given by a descriptor.
             paths.Retries.NoteChecked(thread, file.Packed);

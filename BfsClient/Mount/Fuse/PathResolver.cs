@@ -129,8 +129,7 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
             // It was removed during the call, which a local file system answers like this.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
         }
-        bool opens = request.Opcode is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
-        Retries.Fails(request.Caller.Pid, request.Node.Packed, opens);
+        Retries.Fails(request.Caller.Pid, request.Node.Packed, request.Opcode);
         KeepTicking();
         return Errno.ESTALE;
     }
@@ -157,13 +156,14 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
     private void Tick()
     {
         _isTicking = false;
+        ulong[] active = [.. requests.All.Where(r => r.Opcode != FuseOpcode.SetLockWait).Select(r => r.Unique)];
         if (!_activeAtTick.Any(unique => requests.Find(unique) is not null))
         {
             dentries.Tick();
-            Retries.Tick();
+            Retries.Tick(isBusy: active.Length > 0);
             linkCounts.Tick();
         }
-        _activeAtTick = [.. requests.All.Where(r => r.Opcode != FuseOpcode.SetLockWait).Select(r => r.Unique)];
+        _activeAtTick = active;
         if (!dentries.IsEmpty || !Retries.IsEmpty || linkCounts.HasRemovals)
         {
             KeepTicking();

@@ -14,6 +14,9 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     /// <summary>A thread's entry expires this many seconds after the last lookup of its retry.</summary>
     private const int TtlTicks = 3;
 
+    /// <summary>How many more an open or a link may wait in the kernel, for a lock that other threads have.</summary>
+    private const int MaxBusyTicks = 20;
+
     /// <summary>Of a longer path only the end is remembered.</summary>
     private const int MaxFound = 64;
 
@@ -28,15 +31,14 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     public bool IsEmpty => _calls.Count == 0;
 
     /// <summary>A request of the thread about this node ends with ESTALE.</summary>
-    /// <param name="opens">The request opens or creates something.</param>
-    public void Fails(uint thread, ulong node, bool opens)
+    public void Fails(uint thread, ulong node, FuseOpcode request)
     {
         if (thread != UnknownThread || !_calls.TryGetValue(thread, out Call? call))
         {
             Forget(thread);
             _calls[thread] = call = new Call();
         }
-        (call.Node, call.Opens, call.Age) = (node, opens, 0);
+        (call.Node, call.Request, call.Age, call.BusyTicks) = (node, request, 0, 0);
     }
 
     /// <summary>The thread has the node from a lookup, or has just failed to link it.</summary>
@@ -125,7 +127,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     public bool Reached(uint thread, ulong node) => RetryOf(thread) is { } call
         && (call.Node == node || call.IndexOf(node) >= 0 || (call.Directory != 0 && call.Searched.Contains(node)));
 
-    /// <summary>The thread's call has succeeded.</summary>
+    /// <summary>The thread's call has its result.</summary>
     public void End(uint thread)
     {
         if (thread != UnknownThread)
@@ -135,11 +137,17 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     }
 
     /// <summary>A second has passed.</summary>
-    public void Tick()
+    /// <param name="isBusy">A request is in progress, whose thread may have the lock of a directory.</param>
+    public void Tick(bool isBusy)
     {
         foreach ((uint thread, Call call) in _calls)
         {
-            if (++call.Age == TtlTicks)
+            // The end of other calls does not show, so their entries would suspend caching for long.
+            if (isBusy && (call.Opens || call.Request == FuseOpcode.Link) && call.BusyTicks < MaxBusyTicks)
+            {
+                call.BusyTicks++;
+            }
+            else if (++call.Age == TtlTicks)
             {
                 Forget(thread);
             }
@@ -175,8 +183,11 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         /// <summary>The nodes of <see cref="NoteChecked"/>, also from after the chain has ended.</summary>
         public HashSet<ulong> Checked { get; } = [];
 
+        /// <summary>The one that failed.</summary>
+        public FuseOpcode Request { get; set; }
+
         /// <summary>The call is an open, whose end shows. Others may end at any directory without a request.</summary>
-        public bool Opens { get; set; }
+        public bool Opens => Request is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
 
         /// <summary>The directory of the last lookup; before the first, the node of the request that failed.</summary>
         public ulong Node { get; set; }
@@ -197,6 +208,9 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         public bool IsOver { get; set; }
 
         public int Age { get; set; }
+
+        /// <summary>Seconds that have not counted toward its age.</summary>
+        public int BusyTicks { get; set; }
 
         public bool MayContinueIn(ulong parent) =>
             ContinuesAnywhere || parent == Directory || (Directory != 0 && (Opens || Searched.Contains(parent)));

@@ -50,7 +50,13 @@ public static partial class MutantList
             $"{FuseFiles}PathResolver.cs", "!_activeAtTick.Any(unique => requests.Find(unique) is not null)",
             "_activeAtTick.Length >= 0"),
         new("repeat-not-recognized", "a call that is repeated after ESTALE succeeds", OpenGuarantee,
-            $"{FuseFiles}PathResolver.cs", "Retries.Fails(request.Caller.Pid, request.Node.Packed, opens);", ""),
+            $"{FuseFiles}PathResolver.cs", "Retries.Fails(request.Caller.Pid, request.Node.Packed, request.Opcode);",
+            ""),
+        new("repeat-expires-in-a-queue", "a repeated call may wait for a directory's lock", OpenGuarantee,
+            $"{FuseFiles}PathResolver.cs", "isBusy: active.Length > 0", "isBusy: false")
+        {
+            Test = "KernelDentriesTests.A_repeated_link_may_wait_for_the_lock_of_a_busy_directory",
+        },
         new("link-target-not-kept", "a repeated call can follow a link that was swapped again", OpenGuarantee,
             $"{FuseFiles}PathResolver.cs", "found.Value, target, pinned);", "found.Value, null, pinned);")
         {

@@ -220,6 +220,39 @@ public sealed class KernelDentriesTests : IDisposable
         Assert.Equal(Errno.ESTALE, _mount.TryOpen(file));
     }
 
+    /// <param name="seconds">For so long other threads have the directory's lock, each for a short request.</param>
+    [Theory]
+    [InlineData(10, Errno.ENOENT)]
+    [InlineData(30, Errno.ESTALE)]
+    public void A_repeated_link_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
+    {
+        Replace();
+        ulong first = _mount.LookUp(Root, "doc");
+        Replace();
+        Assert.Equal(Errno.ESTALE, Link(first));
+        ulong second = _mount.LookUp(Root, "doc");
+        Replace();
+        for (uint i = 1; i <= seconds; i++)
+        {
+            _mount.Drive.Own.IsCutOff = true;
+            _mount.Kernel.Receive(Message(FuseOpcode.Mkdir, Root, unique: 1_000_000 + i,
+                [.. Bytes(new FuseMkdirIn { Mode = 0x1ed }), .. Name($"d{i}")], pid: 200));
+            _mount.PassSeconds(1);
+            _mount.Drive.Own.Reconnect();
+            _mount.Kernel.Settle();
+        }
+        Assert.Equal(expected, Link(second));
+
+        void Replace()
+        {
+            _mount.MakeElsewhere(Root, "next");
+            _mount.RenameElsewhere(Root, "next", "doc");
+        }
+
+        Errno Link(ulong file) =>
+            _mount.Status(FuseOpcode.Link, Root, Bytes(new FuseLinkIn { OldNodeId = file }), Name("backup"));
+    }
+
     private void Rename(ulong from, string name, ulong to, string newName) => Assert.Equal(Errno.Ok,
         _mount.Status(FuseOpcode.Rename, from, Bytes(new FuseRenameIn { NewDirectory = to }), Name(name),
             Name(newName)));
