@@ -74,6 +74,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
             call.Searched.Add(parent);
         }
         (call.Node, call.Directory, call.ContinuesAnywhere) = (parent, 0, false);
+        call.IsMissing = !call.IsOver;
         return !call.IsOver;
     }
 
@@ -92,6 +93,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
             call.Found.RemoveAt(0);
         }
         call.Found.Add((file, target, pinned));
+        call.IsMissing = false;
         call.Directory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory ? file.Handle.Packed : 0;
         if (thread != UnknownThread)
         {
@@ -142,8 +144,8 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     {
         foreach ((uint thread, Call call) in _calls)
         {
-            // The end of other calls does not show, so their entries would suspend caching for long.
-            if (isBusy && (call.Opens || call.Request == FuseOpcode.Link) && call.BusyTicks < MaxBusyTicks)
+            // An entry suspends caching, so only a call whose end shows has more time.
+            if (isBusy && thread != UnknownThread && call.ExpectsRequest && call.BusyTicks < MaxBusyTicks)
             {
                 call.BusyTicks++;
             }
@@ -206,6 +208,12 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
 
         /// <summary>The thread has begun another path.</summary>
         public bool IsOver { get; set; }
+
+        /// <summary>The last lookup of the retry has found nothing so far.</summary>
+        public bool IsMissing { get; set; }
+
+        /// <summary>An open or a link is still to come. The second path of a link ends the chain.</summary>
+        public bool ExpectsRequest => !IsMissing && (Request == FuseOpcode.Link || (Opens && !IsOver));
 
         public int Age { get; set; }
 

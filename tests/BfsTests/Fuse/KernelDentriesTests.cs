@@ -226,21 +226,16 @@ public sealed class KernelDentriesTests : IDisposable
     [InlineData(30, Errno.ESTALE)]
     public void A_repeated_link_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
     {
+        ulong backups = _mount.MakeDirectoryElsewhere(Root, "backups");
         Replace();
         ulong first = _mount.LookUp(Root, "doc");
         Replace();
         Assert.Equal(Errno.ESTALE, Link(first));
         ulong second = _mount.LookUp(Root, "doc");
         Replace();
-        for (uint i = 1; i <= seconds; i++)
-        {
-            _mount.Drive.Own.IsCutOff = true;
-            _mount.Kernel.Receive(Message(FuseOpcode.Mkdir, Root, unique: 1_000_000 + i,
-                [.. Bytes(new FuseMkdirIn { Mode = 0x1ed }), .. Name($"d{i}")], pid: 200));
-            _mount.PassSeconds(1);
-            _mount.Drive.Own.Reconnect();
-            _mount.Kernel.Settle();
-        }
+        // The lookup of the new name's directory.
+        _mount.LookUp(Root, "backups");
+        KeepBusy(seconds);
         Assert.Equal(expected, Link(second));
 
         void Replace()
@@ -250,7 +245,39 @@ public sealed class KernelDentriesTests : IDisposable
         }
 
         Errno Link(ulong file) =>
-            _mount.Status(FuseOpcode.Link, Root, Bytes(new FuseLinkIn { OldNodeId = file }), Name("backup"));
+            _mount.Status(FuseOpcode.Link, backups, Bytes(new FuseLinkIn { OldNodeId = file }), Name("doc"));
+    }
+
+    [Theory]
+    [InlineData(100u, "f")]
+    [InlineData(0u, "g")]
+    public void Names_are_cached_soon_after_a_repeated_open_whose_end_does_not_show(uint thread, string name)
+    {
+        _mount.Kernel.Pid = thread;
+        _mount.MakeElsewhere(Root, "f");
+        ulong file = _mount.LookUp(Root, "f");
+        _mount.RenameElsewhere(Root, "f", "g");
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(file));
+        if (_mount.Status(FuseOpcode.Lookup, Root, Name(name)) == Errno.Ok)
+        {
+            _mount.Open(file);
+        }
+        KeepBusy(10);
+        Assert.Equal(1ul, _mount.Reply<FuseEntryOut>(FuseOpcode.Lookup, Root, Name("g")).EntryValid);
+    }
+
+    /// <summary>Another thread has one request in progress at each tick.</summary>
+    private void KeepBusy(int seconds)
+    {
+        for (uint i = 1; i <= seconds; i++)
+        {
+            _mount.Drive.Own.IsCutOff = true;
+            _mount.Kernel.Receive(Message(FuseOpcode.Mkdir, Root, unique: 1_000_000 + i,
+                [.. Bytes(new FuseMkdirIn { Mode = 0x1ed }), .. Name($"d{i}")], pid: 200));
+            _mount.PassSeconds(1);
+            _mount.Drive.Own.Reconnect();
+            _mount.Kernel.Settle();
+        }
     }
 
     private void Rename(ulong from, string name, ulong to, string newName) => Assert.Equal(Errno.Ok,
