@@ -56,10 +56,13 @@ public sealed class LatePowerFailureTests
         Assert.Equal(Errno.Ok, holder.FsyncDirectory(home));
         drive[0].IsCutOff = true;
         SimRandom random = new(seed);
+        // Overtaking needs many batches.
+        int batchEndsPerMille = keepsDelegation ? 800 : 300;
         for (int i = 0; i < Steps; i++)
         {
             Move(holders, contents, random);
-            drive.Idle(random.PerMille(keepsDelegation ? 800 : 300) ? 0.01 : 0);
+            bool endsBatch = random.PerMille(batchEndsPerMille);
+            drive.Idle(endsBatch ? 0.01 : 0);
         }
         if (!keepsDelegation)
         {
