@@ -249,6 +249,29 @@ public sealed class KernelDentriesTests : IDisposable
     }
 
     [Theory]
+    [InlineData(10, Errno.Ok)]
+    [InlineData(30, Errno.ESTALE)]
+    public void A_repeated_open_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
+    {
+        _mount.MakeElsewhere(Root, "doc");
+        ulong first = _mount.LookUp(Root, "doc");
+        Replace();
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(first));
+        // The kernel revalidates its dentry, finds another file, and needs the lock to look the name up again.
+        _mount.LookUp(Root, "doc");
+        KeepBusy(seconds);
+        ulong second = _mount.LookUp(Root, "doc");
+        Replace();
+        Assert.Equal(expected, _mount.TryOpen(second));
+
+        void Replace()
+        {
+            _mount.MakeElsewhere(Root, "next");
+            _mount.RenameElsewhere(Root, "next", "doc");
+        }
+    }
+
+    [Theory]
     [InlineData(100u, "f")]
     [InlineData(0u, "g")]
     public void Names_are_cached_soon_after_a_repeated_open_whose_end_does_not_show(uint thread, string name)
