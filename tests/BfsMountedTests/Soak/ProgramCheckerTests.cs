@@ -51,6 +51,8 @@ public sealed class ProgramCheckerTests
     [InlineData(Appended + "b/p GotLog r/f 2 0 100", "record 0 is there twice, or nobody appended it")]
     [InlineData(Appended + "b/p GotLog r/f 2 300 0", "a record is missing: version 100")]
     [InlineData(Appended + "b/p GotLog r/f 2 100 0 300", "more records than were appended")]
+    [InlineData(Appended + "a/p Opening r/f 4; a/p Appending r/f 4 101; a/p Flushed r/f 4 fsync; "
+        + "b/p Opening r/f 3; b/p GotLog r/f 3 100 0 101", "zeros precede record 101")]
     [InlineData(Renamed + BFinds + "100", "its file is 100, but version 300")]
     [InlineData(Named + "c/p Renaming r/n 300; " + BFinds + "0", "its file is 0, but version 100")]
     [InlineData("c/p Renaming r/n 0; c/p Renamed r/n; " + Named + BFinds + "0", "its file is 0, but version 100")]

@@ -164,6 +164,10 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         int padded = 0;
         foreach ((int index, string version) in versions.Index())
         {
+            if (padded > 0 && unseen.GetValueOrDefault(version)?.Flushed?.Number < view.Opened.Number)
+            {
+                return new Finding($"zeros precede record {version}, which was flushed before this open");
+            }
             // A kernel that has counted a failed append reads zeros in its place.
             if (unseen.Remove(version) || (version == Blocks.Hole && program.Mount.Has(Excuse.Full | Excuse.Rollback)))
             {
