@@ -45,7 +45,13 @@ internal sealed class Browser : IDisposable
     /// <summary>Uncaught exceptions, console messages, failed loads and violations of the content policy.</summary>
     public IReadOnlyList<string> Errors => _errors;
 
-    public void Open(string url) => Send("Page.navigate", new { url });
+    /// <summary>Waits for the whole page: a slow browser shows the first rows of a table before the last.</summary>
+    public void Open(string url)
+    {
+        Send("Page.navigate", new { url });
+        ClusterFixture.WaitFor(() => Evaluate<bool>(
+            $"location.href === {JsonSerializer.Serialize(url)} && document.readyState === 'complete'"));
+    }
 
     /// <summary>The value of a JavaScript expression in the page.</summary>
     public T? Evaluate<T>(string expression)

@@ -119,8 +119,7 @@ public sealed class DashboardTests : IAsyncDisposable
         void Open(string device)
         {
             browser.Open($"http://127.0.0.1:{_server.Port}/?{name}-{device}");
-            ClusterFixture.WaitFor(() => browser.Evaluate<bool>(
-                $"location.search === '?{name}-{device}' && document.querySelector('figure') !== null"));
+            ClusterFixture.WaitFor(() => browser.Texts("figure").Length > 0);
             browser.Screenshot($"{name}-{device}");
         }
     }
