@@ -96,6 +96,23 @@ public sealed class ProcessTests : ClusterTest
     }
 
     [Fact]
+    public void A_killed_replica_is_started_although_its_monitor_has_not_seen_the_exit_yet()
+    {
+        Borrow();
+        int killed = Replica!.Value;
+        // The monitor sees the exit when the last writer has closed the replica's output.
+        using var output = new FileStream($"/proc/{killed}/fd/1", FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        ClusterFixture.Kill(killed);
+        using Process start = Cluster.Launch("dotnet", ClusterFixture.Program, "cluster", "start");
+        start.WaitForExit(TimeSpan.FromSeconds(3));
+        output.Close();
+        string errors = start.StandardError.ReadToEnd();
+        start.WaitForExit();
+        Assert.True(start.ExitCode == 0, errors);
+        Assert.NotNull(Replica);
+    }
+
+    [Fact]
     public void A_replica_whose_monitor_was_killed_goes_on_and_can_be_stopped()
     {
         Borrow();

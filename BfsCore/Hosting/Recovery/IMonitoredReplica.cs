@@ -21,6 +21,11 @@ internal interface IMonitoredReplica
     /// <summary>Called with the exit code when the replica exits unasked.</summary>
     Action<int>? OnUnexpectedEnd { get; set; }
 
+    /// <summary>
+    /// If commands already see that the replica has exited, waits until <see cref="IsRunning"/> shows that too.
+    /// </summary>
+    Task AwaitPendingExitAsync();
+
     /// <summary>Starts the replica.</summary>
     /// <returns>Completes when the process has started, before the replica is ready.</returns>
     /// <exception cref="MonitorException">The replica exited.</exception>

@@ -117,6 +117,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         try
         {
+            await _replica.AwaitPendingExitAsync().ConfigureAwait(false);
             RefuseIfEnding();
             if (_replica.Pid is { } running)
             {

@@ -68,6 +68,9 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         }
     }
 
+    /// <summary>This monitor exits with its replica, so no start follows.</summary>
+    public Task AwaitPendingExitAsync() => Task.CompletedTask;
+
     public Task BootAsync(bool recover, bool vote = false)
     {
         var ended = new TaskCompletionSource<int>(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -15,11 +15,13 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
     /// <summary>An intruder may feign progress. A kill loses nothing: the next start replays the log.</summary>
     private static readonly TimeSpan LongestSave = TimeSpan.FromMinutes(5);
 
+    private static readonly TimeSpan ExitTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan SavePollInterval = TimeSpan.FromMilliseconds(500);
 
     private readonly ProgressWatch _saving = new(TimeProvider.System);
     private ChildProcess? _holder;
     private ChildProcess? _replica;
+    private Task _watch = Task.CompletedTask;
     private TaskCompletionSource _booted = new();
     private TaskCompletionSource<ControlLine> _running = new();
     private volatile bool _ending;
@@ -33,6 +35,10 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
     public Action<ControlLine>? OnLine { get; set; }
 
     public Action<int>? OnUnexpectedEnd { get; set; }
+
+    /// <summary>Commands go by the replica's lock, which the kernel releases before it reports the exit.</summary>
+    public Task AwaitPendingExitAsync() => IsRunning && ProcessLock.HolderOf(directory.PidFile(id)) is null
+        ? Task.WhenAny(_watch, Task.Delay(ExitTimeout)) : Task.CompletedTask;
 
     /// <summary>Starts the replica, and before it the key holder if there is none.</summary>
     public async Task BootAsync(bool recover, bool vote = false)
@@ -56,7 +62,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         ChildProcess replica = _replica = ChildProcess.Start(program.ProgramEntry, arguments, OnReplicaLine,
             isMostlyIdle: false);
         _holder?.Send(KeyHolderProgram.Allow + replica.Pid.ToString(CultureInfo.InvariantCulture));
-        _ = WatchAsync(replica);
+        _watch = WatchAsync(replica);
         await AwaitAsync(_booted.Task, replica).ConfigureAwait(false);
     }
 

@@ -502,6 +502,8 @@ public sealed class RecoveryGuardTests : IDisposable
 
         public Action<int>? OnUnexpectedEnd { get; set; }
 
+        public Task AwaitPendingExitAsync() => Task.CompletedTask;
+
         public Task BootAsync(bool recover, bool vote = false)
         {
             if (Boot() is { } line)
