@@ -213,9 +213,12 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         var conductor = new Conductor(run, cluster);
         for (int round = 1; !_finishing; round++, run.Sleep(RoundIntervalMillis))
         {
-            if (_clients.Working is [_, ..] mounts)
+            // On a guest the programs are a squashed root. They get no cached names and no predicted changes, so they
+            // hold nothing to count, and their recalls cost the others their leases.
+            bool areOverdue = run.Holders.AreOverdue;
+            if ((areOverdue ? _clients.Founders : _clients.Working) is [_, ..] mounts)
             {
-                Round next = run.Holders.AreOverdue ? homes.Next()
+                Round next = areOverdue ? homes.Next()
                     : (round % RoundsPerHomes == 0 ? homes : plan).Next() with { HolderWaitMillis = HolderWaitMillis };
                 conductor.Play(next with { PauseMillis = RandomPauseMillis }, mounts);
             }
