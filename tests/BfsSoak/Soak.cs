@@ -213,12 +213,11 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         var conductor = new Conductor(run, cluster);
         for (int round = 1; !_finishing; round++, run.Sleep(RoundIntervalMillis))
         {
-            // On a guest the programs are a squashed root. They get no cached names and no predicted changes, so they
-            // hold nothing to count, and their recalls cost the others their leases.
-            bool areOverdue = run.Holders.AreOverdue;
-            if ((areOverdue ? _clients.Founders : _clients.Working) is [_, ..] mounts)
+            // A squashed root gets no predicted changes, and its recalls can cost the other mounts their leases.
+            Mount[] mounts = _isLull ? [.. _clients.Working.Where(m => !m.Client.IsSquashed)] : _clients.Working;
+            if (mounts.Length > 0)
             {
-                Round next = areOverdue ? homes.Next()
+                Round next = run.Holders.AreOverdue ? homes.Next()
                     : (round % RoundsPerHomes == 0 ? homes : plan).Next() with { HolderWaitMillis = HolderWaitMillis };
                 conductor.Play(next with { PauseMillis = RandomPauseMillis }, mounts);
             }
