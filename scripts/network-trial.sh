@@ -176,6 +176,8 @@ measure() {
   [ $changes = 0 ] || verdict="VIEW CHANGED"
   [ "$verdict" = ok ] || failed=1
   row "$1" "$rate" $((bytes / 1000)) $((bytes * 8000 / micros)) "$share" $changes "$verdict"
+  # The logs end with the trial, and only they have the reason.
+  [ $changes = 0 ] || grep -h 'leaving view' "$BFS_HOME"/replica-*/replica.log | sort | tail -n 8
 }
 
 row() { printf '%-18s %7s %8s %9s %6s %13s  %s\n' "$@"; }
