@@ -131,7 +131,7 @@ run() {
   shift 2
   for project in "$@"; do
     [[ " ${projects[*]} " == *" $project "* ]] || continue
-    TMPDIR=$scratch nice -n "$niceness" dotnet test "tests/$project/bin/Release/net10.0/$project.dll" \
+    TMPDIR=$scratch nice -n "$niceness" dotnet test "tests/$project/bin/Release/net11.0/$project.dll" \
       "${arguments[@]}" --logger "trx;LogFileName=$project-$niceness.trx" |
       tee "$scratch/$project-$niceness.log" || code=$?
   done

@@ -153,7 +153,7 @@ system=${XDG_CACHE_HOME:-$HOME/.cache}/bfs/arm64-system
 [ -e "$system/complete" ] || download_system
 packages_unless_given linux-arm64
 build_if_needed
-find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 
 export -f try boot make_initrd run_bfs set_watchdog say die
 export scratch system packages minutes BFS_DLL

@@ -1,14 +1,14 @@
 # Shared by the scripts: finds what they need, builds if something has changed, makes temporary drives.
 # The caller sets BFS_ROOT to the project's directory.
 
-BFS_DLL="$BFS_ROOT/BfsClient/bin/Release/net10.0/bfs.dll"
+BFS_DLL="$BFS_ROOT/BfsClient/bin/Release/net11.0/bfs.dll"
 BFS_STAMP="$BFS_ROOT/BfsClient/bin/Release/.built"
-BENCH_DLL="$BFS_ROOT/benchmarks/bin/Release/net10.0/bfs-bench.dll"
+BENCH_DLL="$BFS_ROOT/benchmarks/bin/Release/net11.0/bfs-bench.dll"
 BENCH_STAMP="$BFS_ROOT/benchmarks/bin/Release/.built"
-COMPARISON_DLL="$BFS_ROOT/benchmarks/Protocols/bin/Release/net10.0/bfs-comparison.dll"
+COMPARISON_DLL="$BFS_ROOT/benchmarks/Protocols/bin/Release/net11.0/bfs-comparison.dll"
 COMPARISON_STAMP="$BFS_ROOT/benchmarks/Protocols/bin/Release/.built"
-SOAK_DLL="$BFS_ROOT/tests/BfsSoak/bin/Release/net10.0/BfsSoak.dll"
-SIM_DLL="$BFS_ROOT/tests/BfsSim/bin/Release/net10.0/BfsSim.dll"
+SOAK_DLL="$BFS_ROOT/tests/BfsSoak/bin/Release/net11.0/BfsSoak.dll"
+SIM_DLL="$BFS_ROOT/tests/BfsSim/bin/Release/net11.0/BfsSim.dll"
 SIM_STAMP="$BFS_ROOT/tests/BfsSim/bin/Release/.built"
 
 say() { printf '%s\n' "$*"; }
@@ -91,15 +91,15 @@ find_dotnet() {
   return 1
 }
 
-# require_sdk: makes sure of the .NET 10 SDK, installing it if the distribution has it.
+# require_sdk: makes sure of the .NET 11 SDK, installing it if the distribution has it.
 require_sdk() {
-  find_dotnet && dotnet --list-sdks 2>/dev/null | grep -q '^10\.' && return 0
-  if apt_offers dotnet-sdk-10.0; then
-    install_packages dotnet-sdk-10.0 && find_dotnet && return 0
+  find_dotnet && dotnet --list-sdks 2>/dev/null | grep -q '^11\.' && return 0
+  if apt_offers dotnet-sdk-11.0; then
+    install_packages dotnet-sdk-11.0 && find_dotnet && return 0
   fi
-  die "the .NET 10 SDK is required but was not found.
-Install your distribution's package dotnet-sdk-10.0, or follow
-https://learn.microsoft.com/dotnet/core/install/linux until 'dotnet --list-sdks' shows 10.0."
+  die "the .NET 11 SDK is required but was not found.
+Install your distribution's package dotnet-sdk-11.0, or follow
+https://learn.microsoft.com/dotnet/core/install/linux until 'dotnet --list-sdks' shows 11.0."
 }
 
 # run_sdk ARGUMENT...: runs dotnet for a build. With the runtime's settings for short programs instead of those for
@@ -107,6 +107,15 @@ https://learn.microsoft.com/dotnet/core/install/linux until 'dotnet --list-sdks'
 run_sdk() {
   DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcServer=0 DOTNET_gcConcurrent=0 \
     DOTNET_GCgen0size=0x8000000 dotnet "$@"
+}
+
+# unpack_release COMMIT DIRECTORY: an earlier release's sources, which then accept the present SDK. They keep their own
+# target framework, so their programs need the property RollForward=Major to run on the present runtime.
+unpack_release() {
+  mkdir -p "$2"
+  git -C "$BFS_ROOT" archive "$1" | tar -x -C "$2" || die "there is no commit $1 here"
+  rm -f "$2/global.json"
+  say 'require_sdk() { find_dotnet; }' >>"$2/scripts/common.sh"
 }
 
 # build_is_fresh DLL STAMP: whether the binaries are newer than their sources (directories too: files may be gone).
@@ -178,7 +187,7 @@ now() { printf '%s' "${EPOCHREALTIME/./}"; }
 # when the script ends. Sets scratch, drive and BFS_HOME. A file named "end" in scratch tells background work to finish.
 throwaway_cluster() {
   build_if_needed
-  find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+  find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
   scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-$1-XXXXXX")")
   export BFS_HOME=$scratch/home
   drive=$scratch/drive

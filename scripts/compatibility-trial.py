@@ -21,7 +21,8 @@ import urllib.request
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-OUTPUT = "bin/Release/net10.0"
+# The present build's, then the releases'.
+OUTPUTS = ["bin/Release/net11.0", "bin/Release/net10.0"]
 TIMEOUT_SECONDS = 300
 KINDS = ["assemblies", "commands", "options", "mount options", "JSON fields", "metrics"]
 # Each assembly, and a project whose output has it with its references.
@@ -65,8 +66,8 @@ class Build:
 
     def find(self, project, assembly):
         """A release's libraries and benchmarks are in directories beside the one that the tests share."""
-        paths = (Path(f"{self.directory}{suffix}", project, OUTPUT, assembly + ".dll")
-                 for suffix in ("", "-libraries", "-benchmarks"))
+        paths = (Path(f"{self.directory}{suffix}", project, output, assembly + ".dll")
+                 for suffix in ("", "-libraries", "-benchmarks") for output in OUTPUTS)
         return next((path for path in paths if path.exists()), None)
 
     def command(self, line):
@@ -352,7 +353,7 @@ def compare(kind, released, present):
 
 def compare_assemblies(tool, release, present):
     """The number of assemblies, and their breaks."""
-    runtime = re.findall(r"Microsoft.NETCore.App (10\S+) \[(.*)\]", run("dotnet", "--list-runtimes").stdout)[-1]
+    runtime = re.findall(r"Microsoft.NETCore.App (11\S+) \[(.*)\]", run("dotnet", "--list-runtimes").stdout)[-1]
     pairs = {name: (old, present.find(project, name)) for name, project in ASSEMBLIES.items()
              if (old := release.find(project, name))}
     arguments = []

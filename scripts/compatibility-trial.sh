@@ -6,8 +6,8 @@ export LC_ALL=C
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 . "$BFS_ROOT/scripts/common.sh"
 releases=b27a0fb,8c01875,e3d3de78
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-tests
-tool_version=10.0.401
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-releases
+tool_version=11.0.100
 
 usage() {
   cat <<CUT
@@ -15,7 +15,7 @@ Usage: scripts/compatibility-trial.sh [--built DIR] [--releases COMMIT,...]
 
 Checks that the present build still has each release's public API, commands, options, mount options, JSON fields and
 metrics. Fields and metrics come from a temporary cluster on loopback, which is removed at the end. The releases' builds
-and their interfaces stay in ~/.cache/bfs-tests, so later runs start only the present build's cluster.
+and their interfaces stay in ~/.cache/bfs-releases, so later runs start only the present build's cluster.
 
   --built DIR            a copy of the project in which BfsFs.sln is built in Release (default: build this one)
   --releases COMMIT,...  default: $releases
@@ -30,12 +30,9 @@ build_once() {
   local source=$scratch/$1 cached=$cache/$1$2
   [ ! -d "$cached" ] && git -C "$BFS_ROOT" cat-file -e "$1:$3" 2>/dev/null || return 0
   say "building $3 of ${1:0:8}"
-  if [ ! -d "$source" ]; then
-    mkdir "$source"
-    git -C "$BFS_ROOT" archive "$1" | tar -x -C "$source"
-  fi
-  build "$source" "$3" -p:RunAnalyzers=false -p:CompileAhead=false -p:GenerateDocumentationFile=false \
-    -p:DebugType=none -p:NuGetAudit=false
+  [ -d "$source" ] || unpack_release "$1" "$source"
+  build "$source" "$3" -p:RollForward=Major -p:RunAnalyzers=false -p:CompileAhead=false \
+    -p:GenerateDocumentationFile=false -p:DebugType=none -p:NuGetAudit=false
   # The rename makes the directory appear whole or not at all, also if builds are interrupted or race.
   partial=$(mktemp -d "$cached.XXXXXX")
   (cd "$source" && cp -r --parents "${@:4}" "$partial")

@@ -192,7 +192,7 @@ measure() {
 }
 
 build_if_needed
-find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-floor-XXXXXX")")
 export BFS_HOME=$scratch/home
 drive=$scratch/drive

@@ -116,7 +116,7 @@ cd "$BFS_ROOT"
 echo "Linux $(uname -r)"
 # Without W^X the runtime generates code several times faster here.
 export DOTNET_EnableWriteXorExecute=0
-command=(dotnet tests/BfsMountedTests/bin/Release/net10.0/BfsMountedTests.dll
+command=(dotnet tests/BfsMountedTests/bin/Release/net11.0/BfsMountedTests.dll
   -noLogo -noColor -parallelMode none -reporter verbose -trait Category=Mounted "${filter[@]}")
 [ -z "$run" ] || command=(bash -c "$run")
 "${command[@]}" </dev/null 2>&1 | grep --line-buffered -v '\[STARTING\]'

@@ -32,7 +32,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 for program in chromium promtool fusermount3; do
   command -v "$program" >/dev/null ||
     die "$program is missing. On Debian: sudo apt install --no-install-recommends chromium prometheus fuse3"

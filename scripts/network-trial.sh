@@ -67,7 +67,7 @@ if [ -z "${BFS_TRIAL_DIRECTORY:-}" ]; then
   exit
 fi
 
-find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 trap 'exit 130' INT TERM
 scratch=$BFS_TRIAL_DIRECTORY
 drive=$scratch/drive

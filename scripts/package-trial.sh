@@ -166,8 +166,7 @@ packages_unless_given "$rid" tool
 require_sdk
 if [ -z "$released" ]; then
   say "building the package of release $release"
-  mkdir "$scratch/release"
-  git -C "$BFS_ROOT" archive "$release" | tar x -C "$scratch/release" || die "there is no commit $release here"
+  unpack_release "$release" "$scratch/release"
   "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
   released=$(echo "$scratch"/release/*.deb)
 fi

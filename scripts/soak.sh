@@ -7,5 +7,5 @@ BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 . "$BFS_ROOT/scripts/common.sh"
 
 build_soak_if_needed
-find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 exec dotnet "$SOAK_DLL" --project "$BFS_ROOT" "$@"

@@ -165,7 +165,7 @@ if [ "${1:-}" = --earlier ] && [ -f "${2:-}" ]; then earlier=$(readlink -f "$2")
 for scenario; do [[ $scenario =~ ^(disaster|grow|harden)$ ]] || { usage >&2; exit 2; }; done
 [ "$(id -u)" = 0 ] || die "network namespaces need root"
 [ -f "$BFS_DLL" ] || die "build first: ./bfs --version"
-find_dotnet || die "dotnet is not found; install the .NET 10 SDK"
+find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 for scenario; do

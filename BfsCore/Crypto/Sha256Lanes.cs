@@ -201,7 +201,7 @@ internal static class Sha256Lanes
         }
     }
 
-    private static void Write(Span<Words> state, Span<uint> digests)
+    private static void Write(ReadOnlySpan<Words> state, Span<uint> digests)
     {
         for (int i = 0; i < StateWords; i++)
         {

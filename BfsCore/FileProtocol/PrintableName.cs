@@ -17,7 +17,7 @@ public static class PrintableName
             bool valid = Rune.DecodeFromUtf8(name, out Rune rune, out int bytes) == OperationStatus.Done;
             if (valid && rune.Value is not ('\\' or '/') && IsPrintable(Rune.GetUnicodeCategory(rune)))
             {
-                text.Append(rune.ToString());
+                text.Append(rune);
             }
             else
             {

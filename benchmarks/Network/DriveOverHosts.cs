@@ -74,7 +74,7 @@ internal sealed class DriveOverHosts : IDisposable
     public string Beside(string name) => _scratch.In(name);
 
     /// <summary>What "bfs status --json" says on the client's host.</summary>
-    public JsonElement Status() => JsonDocument.Parse(Bfs(ClientHost, "status", "--json")).RootElement;
+    public JsonElement Status() => JsonElement.Parse(Bfs(ClientHost, "status", "--json"));
 
     /// <summary>The highest number of view changes at any replica.</summary>
     public long ViewChanges() => ViewChangesIn(Status());

@@ -12,7 +12,7 @@ internal static class Project
     /// <summary>The bfs command of a copy of the project.</summary>
     public static string BfsProgramIn(string root) => Path.Combine(root, "BfsClient", "bin",
         AppContext.BaseDirectory.Contains("/Debug/", StringComparison.Ordinal)
-        ? "Debug" : "Release", "net10.0", "bfs.dll");
+        ? "Debug" : "Release", "net11.0", "bfs.dll");
 
     private static string FindRoot()
     {

@@ -130,7 +130,7 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         if (_config is { Mode: not ClusterMode.NoRep, WatchdogSeconds: > 0 })
         {
             int recovered = Bfs("recoveries", "--json").Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Count(line => JsonDocument.Parse(line).RootElement.GetProperty("outcome").GetString() == "recovered");
+                .Count(line => JsonElement.Parse(line).GetProperty("outcome").GetString() == "recovered");
             results.Add("recoveries-in-a-turn", name, "recoveries", recovered);
         }
     }

@@ -69,7 +69,7 @@ public sealed class CommandTests : IDisposable
     {
         string json = Path.Combine(_root, "c.json");
         Bench("checkpoint", "--quick", "--runs", "2", "--json", json).Succeeded();
-        Assert.Contains(JsonDocument.Parse(File.ReadAllText(json)).RootElement.EnumerateArray(),
+        Assert.Contains(JsonElement.Parse(File.ReadAllText(json)).EnumerateArray(),
             f => f.GetProperty("benchmark").GetString() == "checkpoint-page-random"
             && f.GetProperty("value").GetDouble() > 0);
         Assert.Contains("image/svg+xml", File.ReadAllText(Path.Combine(_root, "c.html")), StringComparison.Ordinal);
@@ -131,7 +131,7 @@ public sealed class CommandTests : IDisposable
             d => CommandLine(d).Contains(_root, StringComparison.Ordinal));
         if (!interrupted)
         {
-            JsonElement[] figures = [.. JsonDocument.Parse(File.ReadAllText(json)).RootElement.EnumerateArray()];
+            JsonElement[] figures = [.. JsonElement.Parse(File.ReadAllText(json)).EnumerateArray()];
             Assert.Equal(6 * systems.Length, figures.Length);
             double total = figures.Single(f => f.GetProperty("benchmark").GetString() == "andrew-total"
                 && f.GetProperty("system").GetString() == systems[^1]).GetProperty("value").GetDouble();

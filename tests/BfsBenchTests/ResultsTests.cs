@@ -58,7 +58,7 @@ public sealed class ResultsTests
     [Fact]
     public void The_json_is_an_array_of_objects_with_fixed_fields()
     {
-        JsonElement root = JsonDocument.Parse(Some().ToJson()).RootElement;
+        JsonElement root = JsonElement.Parse(Some().ToJson());
         Assert.Equal(3, root.GetArrayLength());
         foreach (JsonElement figure in root.EnumerateArray())
         {

@@ -48,7 +48,7 @@ public sealed class HealthTests() : ClusterTest(takesFaults: true)
             $"replica 0 does not hear replicas {string.Join(", ", TestedCluster.All[1..])}");
         Assert.Matches(@"\A(\d) of \1 replicas can be reached, but .*; nothing has executed .* \[execution\].*\n\z",
             AwaitStatusText(2, $"{TestedCluster.N} of {TestedCluster.N} replicas", "--check"));
-        Assert.Contains(JsonDocument.Parse(Cluster.Bfs("doctor", "--json").Output).RootElement.GetProperty("checks")
+        Assert.Contains(JsonElement.Parse(Cluster.Bfs("doctor", "--json").Output).GetProperty("checks")
             .EnumerateArray(), finding => finding.GetProperty("check").GetString() == "execution"
                 && finding.GetProperty("condition").GetString() == "broken");
         await CutAsync(0);

@@ -20,7 +20,7 @@ public sealed class OnlineChangeTests : ClusterTest
         Bfs("cluster", "set", "watchdogSeconds", "1h", "keyRefreshMillis=2s");
         ClusterFixture.WaitFor(() => NextRecovery() is not null);
         ClusterFixture.WaitFor(() => Reports().All(report => report?.Tunable["keyRefreshMillis"] == "2000"));
-        JsonElement first = JsonDocument.Parse(Bfs("cluster", "set", "--json")).RootElement
+        JsonElement first = JsonElement.Parse(Bfs("cluster", "set", "--json"))
             .GetProperty("settings").EnumerateArray().Single(s => s.GetProperty("name").ValueEquals("watchdogSeconds"));
         Assert.Equal((3600, true), (first.GetProperty("value").GetInt32(), first.GetProperty("agreed").GetBoolean()));
 

@@ -35,7 +35,7 @@ public sealed class QuotaTests : ClusterTest
     }
 
     private List<JsonElement> Quotas() =>
-        [.. JsonDocument.Parse(Bfs("quota", "list", _drive, "--json")).RootElement
+        [.. JsonElement.Parse(Bfs("quota", "list", _drive, "--json"))
             .EnumerateArray()];
 
     private (long Bytes, long Files) Taken()

@@ -14,11 +14,12 @@ internal static class Release
         // The rename makes the directory appear whole or not at all, also if builds are interrupted or race.
         string directory = shell.RunWithin(BuildMillis, "bash", "-c", """
             set -euo pipefail
-            cached=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-tests/$1
+            cached=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-releases/$1
             if [ ! -d "$cached" ]; then
-              cd "$2"; git -C "$0" archive $1 | tar x
               unset DOTNET_TC_CallCountingDelayMs; BFS_ROOT=$0; . "$0/scripts/common.sh"
-              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false -p:RunAnalyzers=false \
+              unpack_release $1 "$2"; cd "$2"
+              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false \
+                -p:RollForward=Major -p:RunAnalyzers=false \
                 -p:CompileAhead=false -p:GenerateDocumentationFile=false -p:DebugType=none -p:NuGetAudit=false >&2
               mkdir -p "${cached%/*}"; partial=$(mktemp -d "$cached.XXXXXX"); trap 'rm -rf "$partial"' EXIT
               cp -r --parents Bfs{Client,Replica}/bin "$partial"

@@ -247,7 +247,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     private string Snapshot(params string[] arguments) => Cluster.Bfs(["snapshot", .. arguments]).Succeeded().Output;
 
     private JsonElement Json(params string[] arguments) =>
-        JsonDocument.Parse(Snapshot([.. arguments, "--json"])).RootElement;
+        JsonElement.Parse(Snapshot([.. arguments, "--json"]));
 
     private string Refusal(params string[] arguments)
     {

@@ -155,9 +155,8 @@ trap clean_up EXIT
 trap 'exit 130' INT TERM
 mkdir "$drive"
 if [ -z "${BFS_BUILT:-}" ]; then
-  mkdir "$built"
-  git -C "$BFS_ROOT" archive "$commit" | tar x -C "$built" || die "there is no commit $commit here"
-  "$built/bfs" --version >/dev/null
+  unpack_release "$commit" "$built"
+  RollForward=Major RunAnalyzers=false "$built/bfs" --version >/dev/null
 fi
 
 for kind in "$@"; do

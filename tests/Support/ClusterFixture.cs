@@ -145,7 +145,7 @@ internal sealed class ClusterFixture : IDisposable
             // On a busy machine a replica that runs may answer too late.
             if (attempt == 5 || !status.Answers.Where((answer, id) => answer is null && PidOf(id) is not null).Any())
             {
-                return JsonDocument.Parse(StatusJson.Write(status)).RootElement;
+                return JsonElement.Parse(StatusJson.Write(status));
             }
         }
     }

@@ -129,13 +129,10 @@ internal sealed partial class LoopDisks : IDisposable
 
     private static void Run(string program, params string[] arguments)
     {
-        using Process process =
-            Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardError = true })!;
-        string error = process.StandardError.ReadToEnd();
-        process.WaitForExit();
-        if (process.ExitCode != 0)
+        ProcessTextOutput result = Process.RunAndCaptureText(program, arguments);
+        if (result.ExitStatus.ExitCode != 0)
         {
-            throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {error}");
+            throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {result.StandardError}");
         }
     }
 

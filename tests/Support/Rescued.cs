@@ -39,7 +39,7 @@ internal sealed class Rescued
     {
         using var stream = new MemoryStream();
         ReportText.WriteJson(report, stream);
-        return JsonDocument.Parse(stream.ToArray()).RootElement;
+        return JsonElement.Parse(stream.ToArray());
     }
 
     public string Text(string path) => new StreamReader(Entries[path].DataStream ?? Stream.Null).ReadToEnd();

@@ -27,7 +27,7 @@ internal static class Programs
         get
         {
             string here = AppContext.BaseDirectory.TrimEnd(Path.DirectorySeparatorChar);
-            // In the source tree: BfsClient/bin/Release/net10.0 and BfsReplica/bin/Release/net10.0.
+            // In the source tree: BfsClient/bin/Release/net11.0 and BfsReplica/bin/Release/net11.0.
             string framework = Path.GetFileName(here);
             string configuration = Path.GetFileName(Path.GetDirectoryName(here) ?? "");
             string inTree =
@@ -59,15 +59,9 @@ internal static class Programs
     /// <exception cref="CommandException">It has failed; the message is its standard error.</exception>
     public static string Output(string program, params string[] arguments)
     {
-        var start = new ProcessStartInfo(program, arguments)
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using Process process = Process.Start(start)!;
-        string output = process.StandardOutput.ReadToEnd().Trim(), error = process.StandardError.ReadToEnd().Trim();
-        process.WaitForExit();
-        return process.ExitCode == 0 ? output : throw new CommandException(error);
+        ProcessTextOutput result = Process.RunAndCaptureText(program, arguments);
+        return result.ExitStatus.ExitCode == 0 ? result.StandardOutput.Trim()
+            : throw new CommandException(result.StandardError.Trim());
     }
 
     /// <summary>A file's owner: the user name, or the uid if it has no name.</summary>

@@ -33,12 +33,8 @@ internal static class Systemd
     }
 
     /// <summary>Runs systemctl, with its output on the terminal.</summary>
-    public static int Control(params IEnumerable<string> arguments)
-    {
-        using Process process = Process.Start(new ProcessStartInfo("systemctl", arguments))!;
-        process.WaitForExit();
-        return process.ExitCode;
-    }
+    public static int Control(params IEnumerable<string> arguments) =>
+        Process.Run(new ProcessStartInfo("systemctl", arguments)).ExitCode;
 
     /// <summary>A property of a unit, as "active"; empty when there is no such unit.</summary>
     public static string PropertyOf(string unit, string property)

@@ -117,7 +117,7 @@ internal static class HostCheck
             for (int attempt = 0; attempt < ProbeAttempts; attempt++)
             {
                 await socket.SendAsync(datagram).ConfigureAwait(false);
-                if (await Task.WhenAny(answer, Task.Delay(ProbeMillis)).ConfigureAwait(false) == answer)
+                if (await answer.EndsWithinAsync(TimeSpan.FromMilliseconds(ProbeMillis)).ConfigureAwait(false))
                 {
                     await answer.ConfigureAwait(false);
                     return Response.Answer;

@@ -31,7 +31,7 @@ internal static class WindowsName
             }
             else
             {
-                text.Append(rune.ToString());
+                text.Append(rune);
             }
             name = name[length..];
         }

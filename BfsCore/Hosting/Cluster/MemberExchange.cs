@@ -27,7 +27,7 @@ internal sealed class MemberExchange(ClusterConfig config)
     {
         Task<T?> first = ExchangeAsync(replica, _seals, MemberQuery.SizeBytes, timeout, MemberQuery.WriteForSignature,
             read);
-        if (!_seals || await Task.WhenAny(first, Task.Delay(PlainDelay)).ConfigureAwait(false) == first)
+        if (!_seals || await first.EndsWithinAsync(PlainDelay).ConfigureAwait(false))
         {
             return await first.ConfigureAwait(false);
         }

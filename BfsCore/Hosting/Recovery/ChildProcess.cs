@@ -92,10 +92,6 @@ internal sealed class ChildProcess : IDisposable
     /// <summary>Sends SIGKILL.</summary>
     public void Kill() => _process.Kill();
 
-    /// <summary>Waits for its exit; false after the timeout.</summary>
-    public async Task<bool> EndsWithinAsync(TimeSpan timeout) =>
-        await Task.WhenAny(Ended, Task.Delay(timeout)).ConfigureAwait(false) == Ended;
-
     public void Dispose() => _process.Dispose();
 
     private async Task<int> WaitAsync(Task reading)

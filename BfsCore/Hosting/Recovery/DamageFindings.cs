@@ -48,7 +48,7 @@ internal sealed class DamageFindings(IMonitoredReplica replica)
             return;
         }
         replica.Send(new ControlLine { Kind = ControlLine.Describe, Pages = pages });
-        await Task.WhenAny(described, Task.Delay(DescribeTimeout)).ConfigureAwait(false);
+        await described.EndsWithinAsync(DescribeTimeout).ConfigureAwait(false);
         IReadOnlyList<string?> texts = described.IsCompletedSuccessfully ? await described.ConfigureAwait(false) : [];
         lock (_lock)
         {

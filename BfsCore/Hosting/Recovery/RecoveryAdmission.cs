@@ -43,7 +43,7 @@ internal sealed class RecoveryAdmission(ReplicaId id, IMonitoredReplica replica)
         var announced = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _announced = announced;
         replica.Send(new ControlLine { Kind = ControlLine.Announce });
-        await Task.WhenAny(announced.Task, Task.Delay(AnnounceTimeout)).ConfigureAwait(false);
+        await announced.Task.EndsWithinAsync(AnnounceTimeout).ConfigureAwait(false);
         return Judge(await MonitorClient.AskAllAsync(config, OtherReplicas.AnswerTimeout).ConfigureAwait(false));
 
         string? Judge(MonitorAnswer?[] seen) =>

@@ -104,7 +104,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         {
             _replica?.Stop();
         }
-        if (await Task.WhenAny(_ended, Task.Delay(StopTimeout)).ConfigureAwait(false) != _ended)
+        if (!await _ended.EndsWithinAsync(StopTimeout).ConfigureAwait(false))
         {
             throw new MonitorException($"replica {id.Value} has not stopped after {StopTimeout.TotalSeconds:F0} s");
         }

@@ -38,7 +38,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
 
     /// <summary>Commands go by the replica's lock, which the kernel releases before it reports the exit.</summary>
     public Task AwaitPendingExitAsync() => IsRunning && ProcessLock.HolderOf(directory.PidFile(id)) is null
-        ? Task.WhenAny(_watch, Task.Delay(ExitTimeout)) : Task.CompletedTask;
+        ? _watch.EndsWithinAsync(ExitTimeout) : Task.CompletedTask;
 
     /// <summary>Starts the replica, and before it the key holder if there is none.</summary>
     public async Task BootAsync(bool recover, bool vote = false)
@@ -79,7 +79,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         _saving.Advance();
         for (var watch = Stopwatch.StartNew(); _saving.Stalled < timeout && watch.Elapsed < LongestSave;)
         {
-            if (await _replica.EndsWithinAsync(SavePollInterval).ConfigureAwait(false))
+            if (await _replica.Ended.EndsWithinAsync(SavePollInterval).ConfigureAwait(false))
             {
                 return await _replica.Ended.ConfigureAwait(false) is 0 or ReplicaArguments.Moved;
             }
@@ -100,7 +100,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         {
             _ending = true;
             _replica!.Terminate();
-            if (!await _replica.EndsWithinAsync(StopTimeout).ConfigureAwait(false))
+            if (!await _replica.Ended.EndsWithinAsync(StopTimeout).ConfigureAwait(false))
             {
                 throw new MonitorException($"replica {id.Value} (process {_replica.Pid}) has not stopped after "
                     + $"{StopTimeout.TotalSeconds:F0} s");
@@ -123,7 +123,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         }
         _holder = null;
         holder.CloseInput();
-        if (!await holder.EndsWithinAsync(TimeSpan.FromSeconds(5)).ConfigureAwait(false))
+        if (!await holder.Ended.EndsWithinAsync(TimeSpan.FromSeconds(5)).ConfigureAwait(false))
         {
             holder.Kill();
             await holder.Ended.ConfigureAwait(false);

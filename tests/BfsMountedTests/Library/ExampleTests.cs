@@ -94,7 +94,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     public void The_test_kit_contains_only_its_own_assembly_and_needs_the_same_version_of_BfsCore()
     {
         using ZipArchive package = ZipFile.OpenRead(library.PackageFile("BfsTestKit"));
-        Assert.Equal(["lib/net10.0/BfsTestKit.dll"],
+        Assert.Equal(["lib/net11.0/BfsTestKit.dll"],
             package.Entries.Select(e => e.FullName).Where(name => name.EndsWith(".dll", StringComparison.Ordinal)));
         using var manifest = new StreamReader(package.GetEntry("BfsTestKit.nuspec")!.Open());
         Assert.Matches("""<dependencies>\s*<group [^>]*>\s*<dependency id="BfsCore" version="\[[^>]*>\s*</group>""",

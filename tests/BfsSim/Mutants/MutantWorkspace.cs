@@ -6,7 +6,7 @@ namespace BfsSim.Mutants;
 /// </summary>
 internal sealed class MutantWorkspace : IDisposable
 {
-    private const string Output = "bin/Release/net10.0";
+    private const string Output = "bin/Release/net11.0";
     private const string SimulatorOutput = $"tests/BfsSim/{Output}", TestsOutput = $"tests/BfsTests/{Output}";
 
     private static readonly string[] _libraries = ["BfsCore", "BfsReplica", "BfsClient", "BfsTestKit"];

@@ -13,7 +13,7 @@ public sealed class ScriptHelperTests
             . "$BFS_ROOT/scripts/common.sh"
             find_dotnet() { [ -e installed ]; }
             apt-cache() { [ -e updated ]; }
-            as_root() { case "$*" in *update*) touch updated ;; *install*dotnet-sdk-10.0) touch installed ;; esac; }
+            as_root() { case "$*" in *update*) touch updated ;; *install*dotnet-sdk-11.0) touch installed ;; esac; }
             require_sdk
             ls
             """);

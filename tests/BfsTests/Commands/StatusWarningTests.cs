@@ -33,7 +33,7 @@ public sealed class StatusWarningTests
         Assert.Contains(expected, StatusText.Summary(status).RemoveMarkup(), StringComparison.Ordinal);
         Assert.Equal(expected == "no problem was found; unknown" ? 0 : 1, status.Health);
         int skew = wallSeconds.Max() - wallSeconds.Min();
-        JsonElement json = JsonDocument.Parse(StatusJson.Write(status)).RootElement;
+        JsonElement json = JsonElement.Parse(StatusJson.Write(status));
         Assert.Equal(skew, json.GetProperty("clocks").GetProperty("skewSeconds").GetDouble());
         Assert.Equal(wallSeconds[2], json.GetProperty("replicas")[2].GetProperty("clockOffsetSeconds").GetDouble());
     }

@@ -48,7 +48,7 @@ internal sealed class HostName
             {
                 _lookup = Task.Factory.StartNew(Resolve, CancellationToken.None, TaskCreationOptions.LongRunning,
                     TaskScheduler.Default);
-                _first ??= Task.WhenAny(_lookup, Task.Delay(FirstLookupTimeout));
+                _first ??= _lookup.EndsWithinAsync(FirstLookupTimeout);
             }
             return _lookup;
         }
@@ -60,7 +60,7 @@ internal sealed class HostName
         Task lookup = LookUp();
         if (!lookup.IsCompleted)
         {
-            await Task.WhenAny(lookup, _first!.IsCompleted ? Task.Delay(RefreshTimeout) : _first).ConfigureAwait(false);
+            await (_first!.IsCompleted ? lookup.EndsWithinAsync(RefreshTimeout) : _first).ConfigureAwait(false);
         }
         return _addresses;
     }
