@@ -28,6 +28,9 @@ internal static unsafe partial class LibC
     public const int FallocKeepSizePunchHole = 3;
     public const uint BeginWriting = 2;
     public const uint AwaitWriting = 7;
+    public const int NonBlocking = 0x800;
+    public const int GetStatusFlags = 3;
+    public const int SetStatusFlags = 4;
     public const int SeekData = 3;
     public const int SeekHole = 4;
     /// <summary>O_RDONLY with O_CLOEXEC: a child that inherited a directory would keep its disk busy.</summary>

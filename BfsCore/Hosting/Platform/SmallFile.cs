@@ -5,8 +5,6 @@ namespace BfsCore.Hosting;
 /// <summary>Reads files of bounded size. A link to /dev/zero or a FIFO has length 0, and would never end.</summary>
 internal static class SmallFile
 {
-    private const int OpenNonBlocking = 0x800;
-
     /// <returns>The content; null if it is longer than <paramref name="maxBytes"/>, or no regular file.</returns>
     /// <exception cref="IOException">It is missing or cannot be read.</exception>
     /// <exception cref="UnauthorizedAccessException">It may not be read.</exception>
@@ -52,8 +50,24 @@ internal static class SmallFile
     }
 
     /// <summary>Opens any file for reading, without waiting, and on Linux without a lock.</summary>
-    public static SafeFileHandle Open(string path) =>
-        // Opening a FIFO waits for a writer otherwise. If that fails, .NET fails too, with the usual exception.
-        !OperatingSystem.IsWindows() && LibC.Open(path, LibC.OpenReadOnly | OpenNonBlocking) is >= 0 and var descriptor
-            ? new SafeFileHandle(descriptor, ownsHandle: true) : File.OpenHandle(path);
+    public static SafeFileHandle Open(string path)
+    {
+        // A blocking open of a FIFO waits for a writer.
+        int descriptor = OperatingSystem.IsWindows() ? -1 : LibC.Open(path, LibC.OpenReadOnly | LibC.NonBlocking);
+        if (descriptor < 0)
+        {
+            // After a failure .NET fails too, with the usual exception.
+            return File.OpenHandle(path);
+        }
+        var file = new SafeFileHandle(descriptor, ownsHandle: true);
+        // RandomAccess.Read ignores its offset if the descriptor is non-blocking, even for a regular file.
+        if (LibC.Control(descriptor, LibC.SetStatusFlags, 0) != 0)
+        {
+            using (file)
+            {
+                throw LibC.Error("fcntl on " + path);
+            }
+        }
+        return file;
+    }
 }

@@ -137,7 +137,6 @@ internal static unsafe class LinuxWaiting
     /// <summary>CLOCK_BOOTTIME continues during suspend, as leases do (<see cref="Client.ClientLease"/>).</summary>
     private const int BootTime = 7;
 
-    private const int NonBlocking = 0x800;
     private const int CloseOnExec = 0x80000;
 
     public static long ClockMicros()
@@ -160,7 +159,7 @@ internal static unsafe class LinuxWaiting
     /// <exception cref="IOException">There is no descriptor left.</exception>
     public static int NewEvent(bool waits = false)
     {
-        int descriptor = LibC.NewEvent(0, CloseOnExec | (waits ? 0 : NonBlocking));
+        int descriptor = LibC.NewEvent(0, CloseOnExec | (waits ? 0 : LibC.NonBlocking));
         return descriptor >= 0 ? descriptor : throw new IOException($"eventfd: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 

@@ -13,9 +13,6 @@ internal sealed unsafe class PipeChannel : IControlChannel
 {
     private const int Input = 0;
     private const int Output = 1;
-    private const int SetFlags = 4;
-    private const int GetFlags = 3;
-    private const int NonBlocking = 0x800;
     private const int MaxLineBytes = 1 << 20;
 
     private readonly List<byte> _line = [];
@@ -24,8 +21,8 @@ internal sealed unsafe class PipeChannel : IControlChannel
 
     public PipeChannel()
     {
-        _ = LibC.Control(Input, SetFlags, LibC.Control(Input, GetFlags, 0) | NonBlocking);
-        _ = LibC.Control(Output, SetFlags, LibC.Control(Output, GetFlags, 0) | NonBlocking);
+        _ = LibC.Control(Input, LibC.SetStatusFlags, LibC.Control(Input, LibC.GetStatusFlags, 0) | LibC.NonBlocking);
+        _ = LibC.Control(Output, LibC.SetStatusFlags, LibC.Control(Output, LibC.GetStatusFlags, 0) | LibC.NonBlocking);
     }
 
     public void Attach(EventLoop loop, Action<ControlLine> onLine)
