@@ -115,6 +115,7 @@ unpack_release() {
   mkdir -p "$2"
   git -C "$BFS_ROOT" archive "$1" | tar -x -C "$2" || die "there is no commit $1 here"
   rm -f "$2/global.json"
+  say -p:RunAnalyzers=false >"$2/Directory.Build.rsp"
   say 'require_sdk() { find_dotnet; }' >>"$2/scripts/common.sh"
 }
 

@@ -167,7 +167,7 @@ require_sdk
 if [ -z "$released" ]; then
   say "building the package of release $release"
   unpack_release "$release" "$scratch/release"
-  "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
+  DOTNET_ROLL_FORWARD=Major "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
   released=$(echo "$scratch"/release/*.deb)
 fi
 need_programs lintian:lintian man:man-db objdump:binutils zsh:zsh fish:fish

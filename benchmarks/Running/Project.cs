@@ -9,10 +9,15 @@ internal static class Project
     /// <summary>The bfs command as it was built together with this program.</summary>
     public static string BfsProgram => BfsProgramIn(Root);
 
-    /// <summary>The bfs command of a copy of the project.</summary>
-    public static string BfsProgramIn(string root) => Path.Combine(root, "BfsClient", "bin",
-        AppContext.BaseDirectory.Contains("/Debug/", StringComparison.Ordinal)
-        ? "Debug" : "Release", "net11.0", "bfs.dll");
+    /// <summary>The bfs command of a copy of the project. Releases up to 1.1.0 are built for .NET 10.</summary>
+    public static string BfsProgramIn(string root)
+    {
+        bool isDebug = AppContext.BaseDirectory.Contains("/Debug/", StringComparison.Ordinal);
+        string output = Path.Combine(root, "BfsClient", "bin", isDebug ? "Debug" : "Release");
+        string present = Path.Combine(output, "net11.0", "bfs.dll");
+        string earlier = Path.Combine(output, "net10.0", "bfs.dll");
+        return !File.Exists(present) && File.Exists(earlier) ? earlier : present;
+    }
 
     private static string FindRoot()
     {

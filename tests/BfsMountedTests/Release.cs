@@ -18,8 +18,7 @@ internal static class Release
             if [ ! -d "$cached" ]; then
               unset DOTNET_TC_CallCountingDelayMs; BFS_ROOT=$0; . "$0/scripts/common.sh"
               unpack_release $1 "$2"; cd "$2"
-              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false \
-                -p:RollForward=Major -p:RunAnalyzers=false \
+              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false -p:RollForward=Major \
                 -p:CompileAhead=false -p:GenerateDocumentationFile=false -p:DebugType=none -p:NuGetAudit=false >&2
               mkdir -p "${cached%/*}"; partial=$(mktemp -d "$cached.XXXXXX"); trap 'rm -rf "$partial"' EXIT
               cp -r --parents Bfs{Client,Replica}/bin "$partial"

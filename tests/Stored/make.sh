@@ -156,7 +156,7 @@ trap 'exit 130' INT TERM
 mkdir "$drive"
 if [ -z "${BFS_BUILT:-}" ]; then
   unpack_release "$commit" "$built"
-  RollForward=Major RunAnalyzers=false "$built/bfs" --version >/dev/null
+  RollForward=Major "$built/bfs" --version >/dev/null
 fi
 
 for kind in "$@"; do
