@@ -2,7 +2,8 @@
 
 # package_debian FOLDER ARCHITECTURE: made of the tarball's folder, which it takes.
 package_debian() {
-  local folder=$1 architecture=$2 root=$build/root files=$BFS_ROOT/packaging/debian share docs maintainer helper shell
+  local folder=$1 architecture=$2 root=$build/root files=$BFS_ROOT/packaging/debian
+  local share docs maintainer helper shell script
   share=$root/usr/share
   docs=$share/doc/bfs-drive
   mkdir -p "$root"/{DEBIAN,usr/{bin,sbin,lib}} "$docs" "$share"/{bfs-drive,man/man{1,8}} \
@@ -34,8 +35,10 @@ package_debian() {
   maintainer=$(sed -n '0,/^ -- /s/^ -- \(.*>\).*/\1/p' "$files/changelog")
   sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@MAINTAINER@/$maintainer/
     s/@KIB@/$(du -sk --apparent-size "$root/usr" | cut -f 1)/" "$files/control" >"$root/DEBIAN/control"
-  install -m 755 "$files/maintainer-script" "$root/DEBIAN/postinst"
-  install -m 755 "$files/maintainer-script" "$root/DEBIAN/prerm"
+  for script in "$root"/DEBIAN/{preinst,postinst,prerm}; do
+    sed "s/@RUNTIME@/$(ls "$root/usr/lib/bfs/shared/Microsoft.NETCore.App")/" "$files/maintainer-script" >"$script"
+    chmod 755 "$script"
+  done
   install -m 644 "$files/triggers" "$root/DEBIAN/"
   (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
   chmod -R go=u-w "$root"

@@ -16,6 +16,7 @@ Checks the tarball, the Debian package and the .NET tool for this machine; as ro
 
   - lintian, licence notices, the manual page, completion in three shells, and the glibc that the launcher needs;
   - installing, upgrading and removing beside Debian's own package bfs, in a temporary root;
+  - upgrading the earlier release while its replicas and its mount run;
   - with the project's directory hidden, each of them makes a cluster, mounts its drive and copies files.
 
   --packages DIR   what scripts/package.sh has made (default: it makes them now)
@@ -127,6 +128,29 @@ check_coexistence() {
   step bfs-drive --install "$deb"
 }
 
+# upgrade_while_running: the earlier release has another runtime, which its processes need until they end.
+upgrade_while_running() {
+  local bfs=$root/usr/lib/bfs/bfs drive=$scratch/upgraded runtimes=$root/usr/lib/bfs/shared/Microsoft.NETCore.App
+  local -x BFS_HOME=$scratch/upgraded.home
+  say "upgrading while the earlier release runs"
+  ip link set lo up
+  mkdir "$drive"
+  step bfs-drive --install "$released"
+  "$bfs" cluster init --size 256M >/dev/null
+  "$bfs" cluster start
+  "$bfs" mount "$drive"
+  step bfs-drive --install "$deb"
+  expect "runtimes while the earlier release runs" 2 "$(ls "$runtimes" | wc -l)"
+  cp -r "$BFS_ROOT/docs" "$drive/"
+  "$bfs" recover 1
+  diff -r "$BFS_ROOT/docs" "$drive/docs"
+  "$bfs" unmount "$drive"
+  "$bfs" cluster stop
+  while grep -qsF "$runtimes" /proc/[0-9]*/maps; do sleep 0.2; done
+  step bfs-drive --install "$deb"
+  expect "runtimes after the next upgrade" 1 "$(ls "$runtimes" | wc -l)"
+}
+
 # try NAME COMMAND: a cluster and a drive with an installed command, as the user.
 try() {
   local name=$1 command=$2 home=$scratch/$1.home
@@ -170,12 +194,16 @@ if [ -z "$released" ]; then
   DOTNET_ROLL_FORWARD=Major "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
   released=$(echo "$scratch"/release/*.deb)
 fi
-need_programs lintian:lintian man:man-db objdump:binutils zsh:zsh fish:fish
+need_programs lintian:lintian man:man-db objdump:binutils zsh:zsh fish:fish ip:iproute2
 deb=$(echo "$packages"/bfs-drive_*_"$architecture".deb)
 root=$scratch/deb
 mkdir "$scratch/tarball"
 tar -xzf "$packages"/bfs-*-"$rid".tar.gz -C "$scratch/tarball" --strip-components 1
 check_coexistence
+# Its processes and its mount end with these namespaces.
+export -f upgrade_while_running step expect say die
+export root deb released scratch BFS_ROOT
+timeout 600 unshare --mount --net --pid --fork --kill-child --mount-proc bash -euo pipefail -c upgrade_while_running
 dotnet tool install bfs-drive --tool-path "$scratch/tool" --source "$packages" >/dev/null
 chmod -R go=u-w "$scratch"/{tarball,deb,tool}
 
@@ -199,8 +227,8 @@ for name in bfs bfs-drive; do
 done
 
 # Nobody else sees what is hidden here.
-export -f try say
-export scratch user BFS_ROOT
+export -f try
+export user
 unshare --mount bash -euo pipefail -c '
   mount -t tmpfs none "$BFS_ROOT"
   # Without udev, only root can open the device. This namespace gets a node with the usual mode.
