@@ -186,6 +186,8 @@ trap 'exit 130' INT TERM
 code=0
 # The tests start thousands of short-lived processes, which this spares from mapping all compiled code twice.
 export DOTNET_EnableWriteXorExecute=0
+# The default is below /run/user, which containers lack.
+export VSTEST_ARTIFACTS_BASE_DIRECTORY=$scratch
 SECONDS=0
 # Tests that know only virtual time fill the pauses of the others, at a lower priority. There they stall for many
 # seconds, which a test with a real clock does not survive.
