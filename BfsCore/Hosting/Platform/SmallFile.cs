@@ -52,11 +52,10 @@ internal static class SmallFile
     /// <summary>Opens any file for reading, without waiting, and on Linux without a lock.</summary>
     public static SafeFileHandle Open(string path)
     {
-        // A blocking open of a FIFO waits for a writer.
-        int descriptor = OperatingSystem.IsWindows() ? -1 : LibC.Open(path, LibC.OpenReadOnly | LibC.NonBlocking);
-        if (descriptor < 0)
+        // Opening a FIFO waits for a writer otherwise. If that fails, .NET fails too, with the usual exception.
+        if (OperatingSystem.IsWindows()
+            || LibC.Open(path, LibC.OpenReadOnly | LibC.NonBlocking) is not (>= 0 and var descriptor))
         {
-            // After a failure .NET fails too, with the usual exception.
             return File.OpenHandle(path);
         }
         var file = new SafeFileHandle(descriptor, ownsHandle: true);
