@@ -35,7 +35,7 @@ package_debian() {
   maintainer=$(sed -n '0,/^ -- /s/^ -- \(.*>\).*/\1/p' "$files/changelog")
   sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@MAINTAINER@/$maintainer/
     s/@KIB@/$(du -sk --apparent-size "$root/usr" | cut -f 1)/" "$files/control" >"$root/DEBIAN/control"
-  for script in "$root"/DEBIAN/{preinst,postinst,prerm}; do
+  for script in "$root"/DEBIAN/{preinst,postinst,prerm,postrm}; do
     sed "s/@RUNTIME@/$(ls "$root/usr/lib/bfs/shared/Microsoft.NETCore.App")/" "$files/maintainer-script" >"$script"
     chmod 755 "$script"
   done

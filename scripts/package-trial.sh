@@ -86,6 +86,7 @@ step() {
   expect "the command bfs after dpkg $*" "$owner" "$found"
   expect "changed files after dpkg $*" "" "$(dpkg --root "$root" --verify 2>&1)"
   expect "unfinished packages after dpkg $*" "" "$(dpkg --root "$root" --audit 2>&1)"
+  expect "diversions after dpkg $*" "" "$(dpkg-divert --root "$root" --list)"
   expect "broken links after dpkg $*" "" "$(find "$root" -xtype l)"
   [ "$owner" != bfs ] || expect "links named bfs after dpkg $*" "" \
     "$(find "$root" -type l \( -name bfs -o -name _bfs -o -name 'bfs.*' \))"
@@ -130,7 +131,7 @@ check_coexistence() {
 
 # upgrade_while_running: the earlier release has another runtime, which its processes need until they end.
 upgrade_while_running() {
-  local bfs=$root/usr/lib/bfs/bfs drive=$scratch/upgraded runtimes=$root/usr/lib/bfs/shared/Microsoft.NETCore.App
+  local bfs=$root/usr/lib/bfs/bfs drive=$scratch/upgraded
   local -x BFS_HOME=$scratch/upgraded.home
   say "upgrading while the earlier release runs"
   ip link set lo up
@@ -139,16 +140,16 @@ upgrade_while_running() {
   "$bfs" cluster init --size 256M >/dev/null
   "$bfs" cluster start
   "$bfs" mount "$drive"
-  step bfs-drive --install "$deb"
-  expect "runtimes while the earlier release runs" 2 "$(ls "$runtimes" | wc -l)"
+  # apt may unpack many packages before it configures any.
+  dpkg --root "$root" --log /dev/null --force-script-chrootless --unpack "$deb" >/dev/null
   cp -r "$BFS_ROOT/docs" "$drive/"
+  step bfs-drive --configure bfs-drive
   "$bfs" recover 1
   diff -r "$BFS_ROOT/docs" "$drive/docs"
   "$bfs" unmount "$drive"
   "$bfs" cluster stop
-  while grep -qsF "$runtimes" /proc/[0-9]*/maps; do sleep 0.2; done
+  step nobody --purge bfs-drive
   step bfs-drive --install "$deb"
-  expect "runtimes after the next upgrade" 1 "$(ls "$runtimes" | wc -l)"
 }
 
 # try NAME COMMAND: a cluster and a drive with an installed command, as the user.
