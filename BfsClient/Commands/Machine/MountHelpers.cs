@@ -8,14 +8,16 @@ internal static class MountHelpers
     public const string MountCommand = "mount-helper", UnmountCommand = "umount-helper";
 
     private const string FileSystemTable = "/etc/fstab";
+
+    /// <summary>mount(8) gives ordinary users an empty environment, and they need fusermount3.</summary>
+    private const string ScriptStart = "#!/bin/sh\nexport PATH=/usr/sbin:/usr/bin:/sbin:/bin\nexec ";
+
     private const UnixFileMode Executable = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
         | UnixFileMode.GroupRead | UnixFileMode.GroupExecute | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
 
-    /// <summary>
-    /// The helpers that are missing or whose program is gone, with their text. A package may have installed its own.
-    /// </summary>
+    /// <summary>The helpers that are missing or run another program, with their text.</summary>
     public static IEnumerable<(string Path, string Text)> Wanted(IReadOnlyList<string> program) =>
-        Files(program).Where(file => !File.Exists(file.Path) || !HasProgram(File.ReadAllText(file.Path)));
+        Files(program).Where(file => !File.Exists(file.Path) || IsOutdated(File.ReadAllText(file.Path), file.Text));
 
     /// <summary>Each file with its text. The type is bfs in fstab, and fuse.bfs for what is mounted.</summary>
     private static IReadOnlyList<(string Path, string Text)> Files(IReadOnlyList<string> program) =>
@@ -25,9 +27,9 @@ internal static class MountHelpers
         ("/sbin/umount.fuse.bfs", Script(program, UnmountCommand)),
     ];
 
-    /// <summary>Whether all files exist that a <see cref="Script"/> runs.</summary>
-    internal static bool HasProgram(string script) =>
-        script.Split('\'').Where((_, i) => i % 2 == 1).All(word => !Path.IsPathRooted(word) || File.Exists(word));
+    /// <summary>An upgrade may leave the earlier program in place. A package's own helper is never outdated.</summary>
+    internal static bool IsOutdated(string present, string wanted) =>
+        present != wanted && present.StartsWith(ScriptStart, StringComparison.Ordinal);
 
     public static void Install(IReadOnlyList<string> program)
     {
@@ -57,16 +59,10 @@ internal static class MountHelpers
     private static bool IsOurs(string line) =>
         line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries) is [not ['#', ..], _, "bfs", ..];
 
-    /// <summary>mount(8) gives ordinary users an empty environment, and they need fusermount3.</summary>
     internal static string Script(IReadOnlyList<string> program, string command)
     {
         IEnumerable<string> words = program.Select(word =>
             $"'{word.Replace("'", "'\\''", StringComparison.Ordinal)}'");
-        return $"""
-            #!/bin/sh
-            export PATH=/usr/sbin:/usr/bin:/sbin:/bin
-            exec {string.Join(' ', words)} {command} "$@"
-
-            """;
+        return $"{ScriptStart}{string.Join(' ', words)} {command} \"$@\"\n";
     }
 }

@@ -111,10 +111,13 @@ public sealed class ServiceUnitTests
     }
 
     [Fact]
-    public void A_mount_helper_is_written_again_when_its_program_is_gone()
+    public void A_mount_helper_is_written_again_for_another_program_unless_a_package_owns_it()
     {
-        string here = typeof(ServiceUnitTests).Assembly.Location;
-        Assert.True(MountHelpers.HasProgram(MountHelpers.Script(["dotnet", here], "mount-helper")));
-        Assert.False(MountHelpers.HasProgram(MountHelpers.Script([here + "/gone"], "mount-helper")));
+        string earlier = MountHelpers.Script(["dotnet", typeof(ServiceUnitTests).Assembly.Location], "mount-helper");
+        string wanted = MountHelpers.Script(["dotnet", "/opt/new/bfs.dll"], "mount-helper");
+        string packaged = File.ReadAllText(Path.Combine(Repository.Root, "packaging", "bfs"));
+        Assert.True(MountHelpers.IsOutdated(earlier, wanted));
+        Assert.False(MountHelpers.IsOutdated(wanted, wanted));
+        Assert.False(MountHelpers.IsOutdated(packaged, wanted));
     }
 }
