@@ -3,7 +3,10 @@ using BfsClient.Commands.Machine;
 
 namespace BfsTests.Mounted;
 
-/// <summary>A relay that is killed while it invalidates pages cannot exit until its connection is aborted.</summary>
+/// <summary>
+/// A relay that is killed while it invalidates pages cannot exit until its connection is aborted, unless the kernel
+/// waits for the pages killably.
+/// </summary>
 [Collection("Operating")]
 public sealed class ZombieRelayTests : ClusterTest
 {
@@ -17,12 +20,19 @@ public sealed class ZombieRelayTests : ClusterTest
                 except OSError: pass
         def lasts(wanted):
             return all(time.sleep(0.02) or wanted in states() for _ in range(10))
+        def is_killable():
+            for name in glob.glob(f'/proc/{relay}/task/*/stack'):
+                try: stack = open(name).read()
+                except OSError: continue
+                if 'fuse_reverse_inval_inode' in stack and 'killable' in stack: return True
         def kill():
             while not lasts('D'): pass
+            ends = is_killable()
+            if ends: print('killable', flush=True)
             os.kill(relay, signal.SIGKILL)
-            while not lasts('Z'): pass
+            while not ends and not lasts('Z'): pass
             os.kill(server, signal.SIGCONT)
-            print('killed', flush=True)
+            if not ends: print('killed', flush=True)
         file = os.open(path, os.O_RDWR)
         fcntl.flock(file, fcntl.LOCK_EX)
         pages = mmap.mmap(file, 0)
@@ -53,8 +63,16 @@ public sealed class ZombieRelayTests : ClusterTest
             KillWhileUnlocking, $"{drive}/file", $"{relay}", $"{Cluster.PidOf(0)}");
         try
         {
-            Assert.Equal("killed", program.StandardOutput.ReadLine());
-            Assert.False(LinuxProcess.HasEnded(relay));
+            string? outcome = program.StandardOutput.ReadLine();
+            if (outcome == "killable")
+            {
+                ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
+            }
+            else
+            {
+                Assert.Equal("killed", outcome);
+                Assert.False(LinuxProcess.HasEnded(relay));
+            }
             string output = Bfs(command);
             Assert.Equal("failed", program.StandardOutput.ReadLine());
             ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
