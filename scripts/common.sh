@@ -110,7 +110,7 @@ run_sdk() {
 }
 
 # unpack_release COMMIT DIRECTORY: an earlier release's sources, which then accept the present SDK. They keep their own
-# target framework, so their programs need the property RollForward=Major to run on the present runtime.
+# target framework; release_dotnet runs their programs.
 unpack_release() {
   mkdir -p "$2"
   git -C "$BFS_ROOT" archive "$1" | tar -x -C "$2" || die "there is no commit $1 here"
@@ -118,6 +118,34 @@ unpack_release() {
   say -p:RunAnalyzers=false >"$2/Directory.Build.rsp"
   say 'require_sdk() { find_dotnet; }' >>"$2/scripts/common.sh"
 }
+
+# release_dotnet: prints the path of a "dotnet" with .NET 10, which it makes of NuGet's runtime package on first use.
+# The earlier releases were made for that runtime, and on .NET 11 the fsck and rescue of 1.1.0 read the wrong bytes.
+release_dotnet() (
+  version=10.0.15 rid=linux-x64
+  [ "$(uname -m)" = x86_64 ] || rid=linux-arm64
+  root=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-releases/dotnet-$version package=microsoft.netcore.app.runtime.$rid
+  if [ ! -d "$root" ]; then
+    mkdir -p "${root%/*}" && work=$(mktemp -d "$root.XXXXXX") || exit
+    trap 'rm -rf -- "$work"' EXIT
+    cat >"$work/runtime.csproj" <<END
+<Project Sdk="Microsoft.NET.Sdk">
+  <PropertyGroup><TargetFramework>net11.0</TargetFramework></PropertyGroup>
+  <ItemGroup><PackageDownload Include="$package" Version="[$version]" /></ItemGroup>
+</Project>
+END
+    shared=$work/root/shared/Microsoft.NETCore.App/$version host=$work/root/host/fxr/$version
+    dotnet restore "$work/runtime.csproj" --packages "$work/packages" -v quiet >&2 &&
+      mkdir -p "$shared" "$host" &&
+      mv "$work/packages/$package/$version/runtimes/$rid"/{lib/net10.0,native}/* "$shared/" &&
+      mv "$shared/libhostfxr.so" "$host/" &&
+      cp -L "$(command -v dotnet)" "$work/root/" || die "cannot get the runtime of .NET $version"
+    # The rename makes the directory appear whole or not at all, also if runs are interrupted or race.
+    sync -f "$work"
+    mv -T "$work/root" "$root" 2>/dev/null || [ -d "$root" ] || exit
+  fi
+  printf %s "$root/dotnet"
+)
 
 # build_is_fresh DLL STAMP: whether the binaries are newer than their sources (directories too: files may be gone).
 build_is_fresh() {

@@ -1,9 +1,10 @@
 """The comparisons of compatibility-trial.sh, which builds what they need and starts this file.
 
-Usage: compatibility-trial.py APICOMPAT PRESENT RELEASE...
+Usage: compatibility-trial.py APICOMPAT DOTNET PRESENT RELEASE...
 
-PRESENT is a built copy of the project, and each RELEASE a directory in the cache. An interface maps each kind to its
-items, and each item to a set of traits: an option's values, a field's types, or a metric's type and labels.
+PRESENT is a built copy of the project, and each RELEASE a directory in the cache, whose programs DOTNET runs. An
+interface maps each kind to its items, and each item to a set of traits: an option's values, a field's types, or a
+metric's type and labels.
 """
 import collections
 import contextlib
@@ -60,8 +61,9 @@ def free_port():
 
 
 class Build:
-    def __init__(self, directory):
+    def __init__(self, directory, dotnet):
         self.directory = Path(directory).resolve()
+        self.dotnet = dotnet
         self.helps = {}
 
     def find(self, project, assembly):
@@ -78,7 +80,7 @@ class Build:
             case [name, *words]: program = self.find(name, name)
         if program is None:
             raise Failure(f"{self.directory} has no program for '{line}'; build it in Release")
-        return ["dotnet", program, *words]
+        return [self.dotnet, program, *words]
 
     def run(self, line, check=True):
         return run(*self.command(line), check=check)
@@ -373,8 +375,8 @@ def compare_assemblies(tool, release, present):
     return len(pairs), breaks
 
 
-def main(tool, present, *releases):
-    present, releases = Build(present), [Build(release) for release in releases]
+def main(tool, dotnet, present, *releases):
+    present, releases = Build(present, "dotnet"), [Build(release, dotnet) for release in releases]
     interfaces = [read_release(release) for release in releases]
     print("reading the present build", flush=True)
     commands = sorted({command for one in interfaces for command in one["commands"] if command.startswith("bfs")})

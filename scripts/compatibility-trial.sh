@@ -31,8 +31,8 @@ build_once() {
   [ ! -d "$cached" ] && git -C "$BFS_ROOT" cat-file -e "$1:$3" 2>/dev/null || return 0
   say "building $3 of ${1:0:8}"
   [ -d "$source" ] || unpack_release "$1" "$source"
-  build "$source" "$3" -p:RollForward=Major -p:CompileAhead=false -p:GenerateDocumentationFile=false \
-    -p:DebugType=none -p:NuGetAudit=false
+  build "$source" "$3" -p:CompileAhead=false -p:GenerateDocumentationFile=false -p:DebugType=none \
+    -p:NuGetAudit=false
   # The rename makes the directory appear whole or not at all, also if builds are interrupted or race.
   partial=$(mktemp -d "$cached.XXXXXX")
   (cd "$source" && cp -r --parents "${@:4}" "$partial")
@@ -77,4 +77,5 @@ if [ -z "$built" ]; then
 fi
 
 rm -rf -- "$scratch"
-exec python3 "$BFS_ROOT/scripts/compatibility-trial.py" "$tool/apicompat" "$built" "${commits[@]/#/$cache/}"
+runtime=$(release_dotnet)
+exec python3 "$BFS_ROOT/scripts/compatibility-trial.py" "$tool/apicompat" "$runtime" "$built" "${commits[@]/#/$cache/}"

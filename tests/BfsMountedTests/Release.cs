@@ -5,6 +5,14 @@ internal static class Release
 {
     private const int BuildMillis = 20 * 60_000;
 
+    /// <summary>The dotnet command with the runtime that the releases were made for.</summary>
+    public static string Dotnet()
+    {
+        using var shell = new ClusterFixture();
+        return shell.RunWithin(BuildMillis, "bash", "-c", """. "$0/scripts/common.sh"; release_dotnet""",
+            Repository.Root).Succeeded().Output;
+    }
+
     /// <summary>The bfs.dll of a commit. The test is skipped if the history lacks it.</summary>
     public static string ProgramOf(string commit)
     {
@@ -18,7 +26,7 @@ internal static class Release
             if [ ! -d "$cached" ]; then
               unset DOTNET_TC_CallCountingDelayMs; BFS_ROOT=$0; . "$0/scripts/common.sh"
               unpack_release $1 "$2"; cd "$2"
-              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false -p:RollForward=Major \
+              run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false \
                 -p:CompileAhead=false -p:GenerateDocumentationFile=false -p:DebugType=none -p:NuGetAudit=false >&2
               mkdir -p "${cached%/*}"; partial=$(mktemp -d "$cached.XXXXXX"); trap 'rm -rf "$partial"' EXIT
               cp -r --parents Bfs{Client,Replica}/bin "$partial"

@@ -20,7 +20,7 @@ public sealed class UpgradeTests : ClusterTest
     private static readonly int Later = ProtocolVersion.Latest + 1;
 
     private readonly List<Process> _largeWriters = [];
-    private string _earlier = "";
+    private string _earlier = "", _dotnet = "";
 
     private protected override void CleanUp()
     {
@@ -39,7 +39,7 @@ public sealed class UpgradeTests : ClusterTest
     public void Replicas_of_a_release_are_replaced_one_after_the_other_while_a_program_writes(string release,
         int version)
     {
-        _earlier = Release.ProgramOf(release);
+        (_earlier, _dotnet) = (Release.ProgramOf(release), Release.Dotnet());
         if (version < 8)
         {
             RequireRefusalOfACrashOnlyCluster();
@@ -226,8 +226,8 @@ public sealed class UpgradeTests : ClusterTest
         string other = Cluster.PathOf("crash-only");
         ClusterFounder.Create(new ClusterDirectory(other),
             new ClusterPlan { Tolerates = FaultModel.Crashes, Replicas = 7, BasePort = Cluster.Port });
-        Assert.Contains("tolerates", Cluster.Run("dotnet", _earlier, "status", "--cluster", other).Error);
+        Assert.Contains("tolerates", Cluster.Run(_dotnet, _earlier, "status", "--cluster", other).Error);
     }
 
-    private void Earlier(params string[] arguments) => Cluster.Run("dotnet", [_earlier, .. arguments]).Succeeded();
+    private void Earlier(params string[] arguments) => Cluster.Run(_dotnet, [_earlier, .. arguments]).Succeeded();
 }

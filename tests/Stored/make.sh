@@ -26,7 +26,7 @@ BFS_BUILT names a directory in which that commit is built already.
 CUT
 }
 
-release() { dotnet "$built/BfsClient/bin/Release/net10.0/bfs.dll" "$@" >/dev/null; }
+release() { "$runtime" "$built/BfsClient/bin/Release/net10.0/bfs.dll" "$@" >/dev/null; }
 
 # attach OPTION...: with -o sync every operation is a batch of its own.
 attach() { release mount "$drive" -o sync "$@"; }
@@ -99,7 +99,7 @@ diverge() {
   release unmount --lazy "$drive"
   release cluster start 2>/dev/null || true
   sleep 10
-  status=$(dotnet "$built/BfsClient/bin/Release/net10.0/bfs.dll" status || true)
+  status=$("$runtime" "$built/BfsClient/bin/Release/net10.0/bfs.dll" status || true)
   [ "$(grep -c diverged <<<"$status")" -ge 3 ] || die "the replicas saved an image too soon to diverge; try again
 $status"
 }
@@ -156,8 +156,9 @@ trap 'exit 130' INT TERM
 mkdir "$drive"
 if [ -z "${BFS_BUILT:-}" ]; then
   unpack_release "$commit" "$built"
-  RollForward=Major "$built/bfs" --version >/dev/null
+  (cd "$built" && run_sdk build scripts/run.slnf -c Release -v quiet)
 fi
+runtime=$(release_dotnet)
 
 for kind in "$@"; do
   say "making $commit-$kind.tar.xz ..."
