@@ -9,6 +9,9 @@ internal sealed class KeyChanges(Run run, Clients clients)
     /// <summary>Each key takes the room of one of the keyring's 56 grants, and a repeated command adds a key.</summary>
     private const int MaxChanges = 20;
 
+    /// <summary>A rewrite takes at most what the programs leave on the drive in about this time.</summary>
+    private const int SecondsPerPart = 600;
+
     /// <summary>A <see cref="Listing"/> reads no file in a directory with such a name.</summary>
     private const string Top = "rekeyed.0";
 
@@ -48,11 +51,12 @@ internal sealed class KeyChanges(Run run, Clients clients)
             return new ActiveFault("started a new key", Check: () => CheckQuietFile(quiet, variant, hasOldKey: true));
         }
         // The drive grows with the run, and a rewrite of all of it would soon outlast the soak's waits.
-        string part = $"{1 + (variant / 4 % _changes)}~{_changes}";
+        int parts = Math.Max(_changes, 1 + (int)(run.History.Seconds / SecondsPerPart));
+        string part = $"{1 + (variant / 4 % parts)}~{parts}";
         string[] command = ["bash", "-euc", RewritePart, author.MountPoint, part, .. run.Options.Bfs];
         Task<Outcome> rewrite =
             Task.Factory.StartNew(() => Command.Run(command, () => run.IsOver), TaskCreationOptions.LongRunning);
-        return new ActiveFault($"started a new key, and began to rewrite 1/{_changes} of the drive", Check: () =>
+        return new ActiveFault($"started a new key, and began to rewrite 1/{parts} of the drive", Check: () =>
         {
             run.Await("bfs rewrite", () => rewrite.IsCompleted ? null : "it still runs");
             // It may fail, because it leaves the files that keep changing.
