@@ -41,17 +41,20 @@ The exit code is 0 only if all named steps have passed on the present product.
 CUT
 }
 
-# What a result depends on. The manual and the tests are not part of it.
-product=(BfsCore BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props Directory.Build.targets
-  Directory.Packages.props packaging 'scripts/package*')
+# is_unchanged_since COMMIT: whether the stage still checks the same code. The manual and the tests do not count.
+is_unchanged_since() {
+  local checked=(BfsCore BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props Directory.Build.targets
+    Directory.Packages.props packaging 'scripts/package*')
+  # The models run no code of the product.
+  [ "$stage" != models ] || checked=(models scripts/check-models.sh)
+  git diff --quiet "$1" -- "${checked[@]}" 2>/dev/null
+}
 
-product_is_at() { git diff --quiet "$1" -- "${product[@]}" 2>/dev/null; }
-
-# present_commit: with a plus sign if the product has uncommitted changes.
+# present_commit: with a plus sign if the checked code has uncommitted changes.
 present_commit() {
   local commit
   commit=$(git rev-parse --short=8 HEAD 2>/dev/null) || commit=unknown
-  product_is_at HEAD || commit+=+
+  is_unchanged_since HEAD || commit+=+
   say "$commit"
 }
 
@@ -73,7 +76,7 @@ read_result() {
   if [ -f "$record" ]; then
     while IFS=$'\t' read -r name verdict seconds commit; do
       [ "$name" = "$1" ] || continue
-      if [[ $verdict == passed && $commit != "$(present_commit)" ]] && ! product_is_at "$commit"; then
+      if [[ $verdict == passed && $commit != "$(present_commit)" ]] && ! is_unchanged_since "$commit"; then
         verdict=outdated
       fi
       return 0
@@ -153,12 +156,12 @@ print_table() {
     "stage_${stage//-/_}"
     shown=""
     for commit in $(printf '%s\n' "${!commits[@]}" | sort); do
-      product_is_at "$commit" || commit+='*' has_changed=yes
+      is_unchanged_since "$commit" || commit+='*' has_changed=yes
       shown+="$commit "
     done
     printf "$row" "$stage" $steps $passed $outdated $failed $missing $(((total_seconds + 30) / 60)) "$shown|"
   done
-  [ $has_changed = no ] || say "* The product has changed since. Repeat the stages that the change can affect."
+  [ $has_changed = no ] || say "* The checked code has changed since. Repeat the stages that the change can affect."
   [ ${#failures[@]} = 0 ] || printf 'failed: %s\n' "${failures[@]}"
 }
 

@@ -49,6 +49,24 @@ public sealed class ReleaseCheckTests : IDisposable
     }
 
     [Theory]
+    [InlineData("BfsCore/Replica.cs", "outdated", "passed")]
+    [InlineData("models/chain.pml", "passed", "outdated")]
+    [InlineData("README.md", "passed", "passed")]
+    public void A_change_outdates_only_the_steps_that_run_the_changed_code(string file, string seeds, string model)
+    {
+        string steps = Shell.Run(_directory.Path, $"""
+            git init -q project && cd project && mkdir BfsCore models tests
+            cp -r '{Repository.Root}/scripts' . && touch BfsCore/Replica.cs models/chain.pml README.md
+            git add . && git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q -m first
+            commit=$(git rev-parse --short=8 HEAD)
+            printf '%s\tpassed\t1\t%s\n' combined/1 $commit models/chain $commit > tests/release-results.tsv
+            echo changed > {file}
+            scripts/release-check.sh --list combined/1 models
+            """);
+        Assert.Matches($"^{model} +models/chain .*\n{seeds} +combined/1 ", steps);
+    }
+
+    [Theory]
     [InlineData("cases sok", "there is no stage 'sok'")]
     [InlineData("cases cases/kind/god", "there is no step 'cases/kind/god'")]
     [InlineData("cases --suites nowhere", "--suites needs a directory")]
