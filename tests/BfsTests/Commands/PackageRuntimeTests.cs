@@ -5,17 +5,20 @@ public sealed class PackageRuntimeTests : IDisposable
 {
     private const string Runtimes = "usr/lib/bfs/shared/Microsoft.NETCore.App";
 
-    private readonly TempDirectory _directory = new();
+    private readonly TempDirectory _directory;
     private int _version;
 
     public PackageRuntimeTests()
     {
         Assert.SkipUnless(File.Exists("/usr/bin/dpkg"), "needs dpkg");
+        _directory = new TempDirectory();
         Run("mkdir -p root/var/lib/dpkg/{info,updates}; touch root/var/lib/dpkg/status");
     }
 
     /// <summary>The runtimes that still have their file.</summary>
     private string Installed => Run($"cd root/{Runtimes}; dirname */library | xargs").Trim();
+
+    private string Diversions => Run("dpkg-divert --root root --list");
 
     public void Dispose() => _directory.Dispose();
 
@@ -29,9 +32,19 @@ public sealed class PackageRuntimeTests : IDisposable
         Assert.Equal("10.0.1 11.0.0", Installed);
         Dpkg($"--install {Package("11.0.0")}");
         Assert.Equal("10.0.1 11.0.0", Installed);
+        Assert.Empty(Run("find root -name '*.unused'"));
         Dpkg($"--install {Package("11.0.1")}");
         Assert.Equal("11.0.0 11.0.1", Installed);
-        Assert.Empty(Run("dpkg-divert --root root --list"));
+        Assert.Empty(Diversions);
+    }
+
+    [Fact]
+    public void An_upgrade_that_was_only_unpacked_leaves_no_diversion_after_the_next_one()
+    {
+        Dpkg($"--install {Package("10.0.1")}");
+        Dpkg($"--unpack {Package("11.0.0")}");
+        Dpkg($"--install {Package("11.0.1")}");
+        Assert.Empty(Diversions);
     }
 
     [Fact]
@@ -40,16 +53,19 @@ public sealed class PackageRuntimeTests : IDisposable
         Dpkg($"--install {Package("10.0.1")}");
         Dpkg($"--install {Package("11.0.0", failsBeforeUnpacking: true)} || true");
         Assert.Equal("10.0.1", Installed);
-        Assert.Empty(Run("dpkg-divert --root root --list"));
+        Assert.Empty(Diversions);
     }
 
-    [Fact]
-    public void A_removal_takes_the_previous_runtime_too()
+    [Theory]
+    [InlineData("--install")]
+    [InlineData("--unpack")]
+    public void A_removal_takes_the_previous_runtime_too(string upgrade)
     {
         Dpkg($"--install {Package("10.0.1")}");
-        Dpkg($"--install {Package("11.0.0")}");
+        Dpkg($"{upgrade} {Package("11.0.0")}");
         Dpkg("--remove bfs-drive");
         Assert.False(Directory.Exists(_directory.File("root/usr/lib/bfs")));
+        Assert.Empty(Diversions);
     }
 
     /// <returns>The file of the package's next version.</returns>

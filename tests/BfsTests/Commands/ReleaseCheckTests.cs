@@ -51,6 +51,7 @@ public sealed class ReleaseCheckTests : IDisposable
     [Theory]
     [InlineData("BfsCore/Replica.cs", "outdated", "passed")]
     [InlineData("models/chain.pml", "passed", "outdated")]
+    [InlineData("scripts/check-models.sh", "passed", "outdated")]
     [InlineData("README.md", "passed", "passed")]
     public void A_change_outdates_only_the_steps_that_run_the_changed_code(string file, string seeds, string model)
     {
