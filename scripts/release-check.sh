@@ -11,7 +11,7 @@ usage() {
 Usage: scripts/release-check.sh [OPTIONS] [STAGE[/STEP]...]
 
 Runs the named stages, or all of them, and prints one table. A stage consists of steps. A step that has passed on the
-present product is not repeated, so the same command resumes an interrupted run, and retries what failed. STEP may be a
+present code is not repeated, so the same command resumes an interrupted run, and retries what failed. STEP may be a
 quoted pattern. Run it as root; all stages take days on two cores. Commit the results, and any clone can resume.
 
   readme        both commands of the README, and .ci/run, in a fresh clone
@@ -37,7 +37,7 @@ quoted pattern. Run it as root; all stages take days on two cores. Commit the re
   --table         run nothing, and print the table
   --help          this text
 
-The exit code is 0 only if all named steps have passed on the present product.
+The exit code is 0 only if all named steps have passed on the present code.
 CUT
 }
 
@@ -70,7 +70,7 @@ is_named() {
 # has_named_steps STAGE: listing a stage's steps may need a build, so other stages are left alone.
 has_named_steps() { [[ " ${named[*]%%/*} " == *" $1 "* ]]; }
 
-# read_result STEP: sets verdict, seconds and commit. A pass on another product is outdated.
+# read_result STEP: sets verdict, seconds and commit. A pass on other code is outdated.
 read_result() {
   local name
   if [ -f "$record" ]; then
