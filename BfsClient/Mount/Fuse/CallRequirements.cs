@@ -120,7 +120,7 @@ internal sealed class CallRequirements(FileOperations files, FuseRequest request
     {
         FuseReader reader = new(request.Arguments);
         FuseRename2In rename = NameRequests.TakeRename(request.Opcode, ref reader);
-        return (FileHandle.Unpack(rename.NewDirectory), (rename.Flags & (uint)RenameFlags.Exchange) != 0,
+        return (request.SecondNode, (rename.Flags & (uint)RenameFlags.Exchange) != 0,
             reader.Name().ToArray(), reader.Name().ToArray());
     }
 

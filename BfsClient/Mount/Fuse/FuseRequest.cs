@@ -19,6 +19,9 @@ internal sealed class FuseRequest : CallToken
 
     public FileHandle Node { get; private set; }
 
+    /// <summary>The new directory of a rename, or the source of a link; zero for other requests.</summary>
+    public FileHandle SecondNode { get; set; }
+
     public Caller Caller { get; private set; }
 
     /// <summary>If it is refused, its caller may turn out to have capabilities.</summary>

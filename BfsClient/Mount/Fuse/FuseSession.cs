@@ -161,6 +161,7 @@ internal sealed class FuseSession
         }
         _linkCounts.Heard(header.Pid);
         FuseRequest request = _requests.Begin(header, _paths.Retries.HasFound(header.Pid, header.NodeId));
+        request.SecondNode = SecondNodeOf(header.Opcode, arguments);
         _signals.NoteArrival(request);
         if (header.Uid != 0 && IsCheckedByKernel(header.Opcode))
         {
@@ -178,6 +179,12 @@ internal sealed class FuseSession
             _requests.ReplyError(request, reader.Error);
         }
     }
+
+    /// <summary>Handlers get every node as a handle, because node 1 need not be the drive's root.</summary>
+    private FileHandle SecondNodeOf(FuseOpcode opcode, ReadOnlySpan<byte> arguments) =>
+        opcode is FuseOpcode.Rename or FuseOpcode.Rename2 or FuseOpcode.Link
+            ? _options.Root.HandleOf(new FuseReader(arguments).Take<ulong>())
+            : default;
 
     /// <summary>A handler starts nothing and does not reply if the reader has found a reason to refuse.</summary>
     private ValueTask Dispatch(FuseRequest request, FuseOpcode opcode, ref FuseReader reader) => opcode switch
@@ -282,7 +289,7 @@ internal sealed class FuseSession
         for (uint i = 0; i < count && reader.Ok; i++)
         {
             FuseForgetOne one = reader.Take<FuseForgetOne>();
-            Forget(one.NodeId, one.Lookups);
+            Forget(_options.Root.HandleOf(one.NodeId).Packed, one.Lookups);
         }
     }
 

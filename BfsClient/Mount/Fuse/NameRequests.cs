@@ -120,8 +120,8 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         const RenameFlags known = RenameFlags.NoReplace | RenameFlags.Exchange | RenameFlags.Whiteout;
         reader.Require((rename.Flags & ~(uint)known) == 0, Errno.EINVAL);
         return !reader.Ok ? default
-            : requests.ReplyStatusAsync(request, RenameAsync(request, name.ToArray(),
-                FileHandle.Unpack(rename.NewDirectory), newName.ToArray(), (RenameFlags)rename.Flags));
+            : requests.ReplyStatusAsync(request, RenameAsync(request, name.ToArray(), request.SecondNode,
+                newName.ToArray(), (RenameFlags)rename.Flags));
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -145,9 +145,9 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
 
     public ValueTask Link(FuseRequest request, ref FuseReader reader)
     {
-        FuseLinkIn link = reader.Take<FuseLinkIn>();
+        reader.Take<FuseLinkIn>();
         ReadOnlySpan<byte> name = reader.FileName();
-        return reader.Ok ? LinkAsync(request, FileHandle.Unpack(link.OldNodeId), name.ToArray()) : default;
+        return reader.Ok ? LinkAsync(request, request.SecondNode, name.ToArray()) : default;
     }
 
     /// <summary>The kernel does not look the source up again after ENOENT, which a replaced file gives.</summary>
