@@ -7,7 +7,7 @@ namespace BfsCore;
 public static class ProtocolVersion
 {
     /// <summary>The latest version that this build supports; it supports all earlier ones too.</summary>
-    public static int Latest => 9;
+    public static int Latest => 10;
 }
 
 /// <summary>
