@@ -11,6 +11,9 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
     EncryptedOpens opens, BlockReader blocks, AttributeOperations attributes, RangeOperations ranges,
     SeekOperations seeks)
 {
+    /// <summary>Holes begin and end at multiples of this: tar and qemu-img fail unless they span sectors.</summary>
+    private const ulong PageBytes = 4096;
+
     /// <inheritdoc cref="FileOperations.SetAttrAsync"/>
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Credentials cred, FileHandle file,
         in AttributeChange change, CallToken? call) =>
@@ -50,8 +53,55 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
         return status == Errno.EFBIG ? Errno.Ok : status;
     }
 
-    /// <inheritdoc cref="FileOperations.SeekAsync"/>
+    /// <summary>A page of plaintext is a hole if no stored block holds any of its bytes.</summary>
     public async ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call)
+    {
+        Outcome<FileAttributes> stored = await attributes.GetAsync(file.Opener, file.Handle, call);
+        if (stored.Failed)
+        {
+            return stored.Error;
+        }
+        // The size may be outdated, so the replicas decide whether the offset is beyond the end.
+        ulong size = PlainSize(stored.Value.SizeBytes);
+        ulong start = offset < size ? PageStart(offset) : offset;
+        if (target == SeekTarget.Hole)
+        {
+            Outcome<ulong> hole = await FindEmptyPageAsync(file, start, size, call);
+            return hole.Failed ? hole : Math.Max(offset, hole.Value);
+        }
+        Outcome<ulong> data = await SeekBlockAsync(file, start, SeekTarget.Data, call);
+        return data.Failed ? data : Math.Max(offset, PageStart(data.Value));
+    }
+
+    private static ulong PageStart(ulong offset) => offset - (offset % PageBytes);
+
+    /// <returns>The file's end if there is none.</returns>
+    private async ValueTask<Outcome<ulong>> FindEmptyPageAsync(OpenFile file, ulong start, ulong size, CallToken? call)
+    {
+        while (true)
+        {
+            Outcome<ulong> hole = await SeekBlockAsync(file, start, SeekTarget.Hole, call);
+            ulong page = PageStart(hole.Value + PageBytes - 1);
+            if (hole.Failed || page >= size)
+            {
+                return hole.Failed ? hole : Math.Max(hole.Value, size);
+            }
+            Outcome<ulong> data = await SeekBlockAsync(file, hole.Value, SeekTarget.Data, call);
+            if (data.Failed)
+            {
+                return data.Error == Errno.ENXIO ? page : data;
+            }
+            if (data.Value >= page + PageBytes)
+            {
+                return page;
+            }
+            start = data.Value;
+        }
+    }
+
+    /// <summary>In offsets of plaintext, where stored blocks begin at multiples of <see cref="PlainBytes"/>.</summary>
+    private async ValueTask<Outcome<ulong>> SeekBlockAsync(OpenFile file, ulong offset, SeekTarget target,
+        CallToken? call)
     {
         Outcome<ulong> found = await seeks.SeekAsync(file, StoredOffset(offset), target, call);
         return found.Failed ? found : PlainSize(found.Value);

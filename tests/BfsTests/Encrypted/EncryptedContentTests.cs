@@ -194,6 +194,41 @@ public sealed class EncryptedContentTests
         Assert.Equal(0, mount.Timed.Mutator.Mispredicted);
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Holes_are_exactly_the_pages_that_no_stored_block_touches(int seed)
+    {
+        const int Page = 4096, Blocks = 150;
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Owner;
+        OpenFile file = mount.Timed.Create("f", drive.Top);
+        Random random = new(seed);
+        int size = (Blocks * Block) + random.Next(2 * Page);
+        bool[] isData = new bool[(size + Page - 1) / Page];
+        mount.Truncate(file.Handle, size);
+        for (int block = random.Next(3); block < Blocks; block += random.Next(1, 6))
+        {
+            mount.Write(file, block * Block, Enumerable.Repeat((byte)1, Block).ToArray());
+            isData[block * Block / Page] = true;
+            isData[(((block + 1) * Block) - 1) / Page] = true;
+        }
+
+        Outcome<ulong> Seek(int offset, SeekTarget target) =>
+            drive.Drive.Wait(mount.Files.SeekAsync(file, (ulong)offset, target, call: null));
+
+        for (int offset = 0; offset < size; offset += Page / 4)
+        {
+            int data = Array.IndexOf(isData, true, offset / Page), hole = Array.IndexOf(isData, false, offset / Page);
+            Outcome<ulong> nextData = data < 0 ? Errno.ENXIO : (ulong)Math.Max(offset, data * Page);
+            Assert.Equal(nextData, Seek(offset, SeekTarget.Data));
+            Assert.Equal((ulong)(hole < 0 ? size : Math.Max(offset, hole * Page)), Seek(offset, SeekTarget.Hole).Value);
+        }
+        Assert.Equal(Errno.ENXIO, Seek(size, SeekTarget.Data).Error);
+        Assert.Equal(Errno.ENXIO, Seek(size, SeekTarget.Hole).Error);
+    }
+
     [Fact]
     public void Holes_take_no_space_and_are_found()
     {
@@ -205,8 +240,8 @@ public sealed class EncryptedContentTests
         mount.Truncate(file.Handle, 2 * Far);
 
         ulong data = mount.Ok(mount.Files.SeekAsync(file, 7, SeekTarget.Data, call: null));
-        Assert.Equal((ulong)(Far / Block * Block), data);
-        Assert.Equal(data + Block, mount.Ok(mount.Files.SeekAsync(file, Far, SeekTarget.Hole, call: null)));
+        Assert.Equal((ulong)(Far / Block * Block / 4096 * 4096), data);
+        Assert.Equal((ulong)Far + 4096, mount.Ok(mount.Files.SeekAsync(file, Far, SeekTarget.Hole, call: null)));
         Assert.Equal(7UL, mount.Ok(mount.Files.SeekAsync(file, 7, SeekTarget.Hole, call: null)));
         Assert.Equal("\0far\0"u8, mount.TryRead(file, Far - 1, 5).Value);
         Assert.InRange(drive.Stored(file.Handle).Blocks512, 8UL, 40UL);
