@@ -94,8 +94,8 @@ extracts() {
 }
 
 run_bfs cluster start >/dev/null
-run_bfs mount "$drive" --client 1024 -o xattr >/dev/null
-run_bfs mount "$other" --client 1025 -o xattr >/dev/null
+run_bfs mount "$drive" --client 1024 >/dev/null
+run_bfs mount "$other" --client 1025 >/dev/null
 mkdir "$private" "$drive/another"
 echo "$plain_text" >"$drive/$plain_name"
 cp "$scratch/plain-large" "$drive/plain-large"
@@ -167,7 +167,7 @@ say "a rescue gives plaintext with the key, and without it an archive that can b
 BFS_HOME=$scratch/successor
 run_bfs cluster init --from "$scratch/home/replica-0" >/dev/null
 run_bfs cluster start >/dev/null
-run_bfs mount "$drive" --wait 120 -o xattr >/dev/null
+run_bfs mount "$drive" --wait 120 >/dev/null
 run_bfs encryption unlock "$private" <<<"$key" >/dev/null
 reads "$private"
 say "a new cluster continues the drive, and the recovery key opens the directory there"

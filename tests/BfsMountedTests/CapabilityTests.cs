@@ -57,7 +57,7 @@ public sealed class CapabilityTests : ClusterTest
 
         """;
 
-    private const string Options = "xattr,allow_other", Cached = Options + ",attr_timeout=600,entry_timeout=600";
+    private const string Options = "allow_other", Cached = Options + ",attr_timeout=600,entry_timeout=600";
 
     public CapabilityTests() => SkipUnlessRoot("acts as other users");
 
@@ -167,7 +167,7 @@ public sealed class CapabilityTests : ClusterTest
     [Fact]
     public void Capabilities_override_an_access_list_and_a_list_that_was_just_changed_counts()
     {
-        (string drive, string other) = CachingDriveAndAnother("xattr");
+        (string drive, string other) = CachingDriveAndAnother("rw");
         Assert.Equal("secret\nsecret\ncat: file: Permission denied\n", Cluster.Work(drive, $$"""
             echo secret > file; chmod 600 file; setfacl -m u:1000:r,u:7:r file
             setpriv --reuid 8 --regid 8 --clear-groups --inh-caps +dac_override --ambient-caps +dac_override cat file

@@ -16,7 +16,7 @@ public sealed class LastReplicaTests : ClusterTest
     [Fact]
     public void Every_synced_file_comes_back_with_its_attributes_and_so_does_a_snapshot()
     {
-        string drive = Cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
+        string drive = Cluster.Start("--size", "64M").Mount("drive");
         string expected = Cluster.Work(drive, $"""
             mkdir folder; seq 300000 > folder/numbers; ln folder/numbers hard; ln -s folder/numbers soft
             setfattr -n user.note -v text folder/numbers; setfacl -m u:1234:rw folder/numbers

@@ -4,7 +4,7 @@ namespace BfsTests.Mounted;
 [Collection("Mounted")]
 public sealed class LinuxProgramsTests : ClusterTest
 {
-    private const string Options = "xattr,allow_other";
+    private const string Options = "allow_other";
 
     [Fact]
     public void Sparse_files_are_copied_and_packed_without_reading_their_holes()

@@ -129,7 +129,7 @@ public sealed class ServiceTests : ClusterTest
     {
         Cluster.Start("--no-rep", "--size", "64M");
         Cluster.Work(Cluster.Home, "chown nobody .");
-        string drive = Cluster.Mount("drive", "-o", "xattr,allow_other"), helper = Cluster.PathOf("helper");
+        string drive = Cluster.Mount("drive", "-o", "allow_other"), helper = Cluster.PathOf("helper");
         // Root's mount leaves nothing that would keep the cluster's owner from mounting.
         Assert.Equal("", Cluster.Work(Cluster.Home, "find client ! -user nobody"));
         File.WriteAllText(helper, MountHelpers.Script([$"{Repository.Root}/bfs"], "mount-helper"));

@@ -180,7 +180,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     public void A_replaced_replica_serves_all_snapshots_after_another_has_failed()
     {
         using var cluster = new ClusterFixture { RunsCommandsInProcess = true };
-        string drive = cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
+        string drive = cluster.Start("--size", "64M").Mount("drive");
         cluster.Work(drive, $"mkdir home; cd home\n{Tree}");
         string[] expected = [.. Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"""
             {s_bfs}
@@ -200,7 +200,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         cluster.Bfs("replica", "stop", "0").Succeeded();
 
         // Every result now needs the new replica's vote.
-        drive = cluster.Mount("again", "-o", "xattr");
+        drive = cluster.Mount("again");
         Assert.Equal(expected,
             Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"cd .snapshots/s{round}/home\n{Manifest}")));
     }
@@ -269,7 +269,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         private readonly ClusterFixture _cluster = new() { TakesFaults = true, RunsCommandsInProcess = true };
         private readonly Lazy<string> _drive;
 
-        public Shared() => _drive = new(() => _cluster.Start("--size", "48M").Mount("drive", "-o", "xattr"));
+        public Shared() => _drive = new(() => _cluster.Start("--size", "48M").Mount("drive"));
 
         internal ClusterFixture Cluster => _cluster;
 

@@ -21,6 +21,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     private FileAttributes _attributes;
     private CacheStamp _stamp = CacheStamp.Never;
     private bool _hasAttributes;
+    private bool _wasLastReplyLeased;
     private DentryCache? _dentries;
     private CacheStamp _dentriesStamp = CacheStamp.Never;
 
@@ -98,6 +99,22 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     public bool TryGetValid(out FileAttributes attributes) =>
         TryGetLeased(out attributes) || (MutationsInFlight == 0 && _hasAttributes && IsWithinTtl(_stamp));
 
+    /// <summary>
+    /// Whether the file is known to lack a flag that only SetExtended sets. Buffered writes do not matter, nor does a
+    /// SetExtended in flight, because its caller still waits. The TTL applies wherever it does to the attributes, and
+    /// also if no lease came with them: "ls -l" asks about each file that it has just listed.
+    /// </summary>
+    public bool Lacks(AttributeFlags flag)
+    {
+        if (!_hasAttributes || (_attributes.Flags & flag) != 0
+            || (_result is not null && (!_result.IsComplete || (_result.Newest.Flags & flag) != 0)))
+        {
+            return false;
+        }
+        return IsInUse || WasMutatedLocally || !_wasLastReplyLeased
+            ? IsValid(_stamp) : validity.IsLeased(Handle, _stamp);
+    }
+
     /// <summary>Whether a reply is within its TTL, and not from before the last open or lock.</summary>
     public bool IsWithinTtl(in CacheStamp stamp) => stamp.Serial > _revalidatedSerial && validity.IsWithinTtl(stamp);
 
@@ -174,6 +191,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         // Equal change times: the reply only confirms the cached attributes.
         bool isSame = isValid && attributes.CtimeNanos == _attributes.CtimeNanos;
         Set(attributes, isSame ? _stamp.Max(stamp) : stamp);
+        _wasLastReplyLeased = stamp.Lease != CacheStamp.NoLease;
         return true;
     }
 

@@ -71,6 +71,17 @@ internal sealed class ClientCache
         return isHit;
     }
 
+    /// <inheritdoc cref="CachedInode.Lacks"/>
+    public bool Lacks(in Credentials cred, FileHandle file, AttributeFlags flag)
+    {
+        bool isHit = Access.IsAccepted(cred.Uid) && Inodes.FindOrRestore(file) is { } inode && inode.Lacks(flag);
+        if (isHit)
+        {
+            Hits++;
+        }
+        return isHit;
+    }
+
     /// <summary>Whether the directory is certain not to have been removed.</summary>
     public bool Exists(in Credentials cred, FileHandle directory) => Access.IsAccepted(cred.Uid)
         && Inodes.TryGetLeased(directory, out FileAttributes attributes) && attributes.Nlink > 0;
@@ -86,10 +97,8 @@ internal sealed class ClientCache
             // They change with its names: see DentryCache.MayAppear.
             return null;
         }
-        // Unleased attributes are only worth caching for inodes that are in the table already.
-        CachedInode? inode = stamp.Lease == CacheStamp.NoLease
-            ? Inodes.Find(attributes.Handle) : Inodes.GetOrAdd(attributes.Handle);
-        if (inode is not { MutationsInFlight: 0 } || Inodes.LastMutationOf(attributes.Handle) > stamp.Mutation)
+        CachedInode inode = Inodes.GetOrAdd(attributes.Handle);
+        if (inode.MutationsInFlight > 0 || Inodes.LastMutationOf(attributes.Handle) > stamp.Mutation)
         {
             return null;
         }

@@ -47,7 +47,7 @@ internal sealed class CapabilityCheck(FileOperations files, KernelRights rights,
             return rights.HasAcl(file.Handle.Packed, []);
         }
         byte[] list = new byte[FileLimits.MaxExtendedBytes];
-        Outcome<int> length = await files.GetXattrAsync(caller, file.Handle, XattrRequests.AclName, list);
+        Outcome<int> length = await files.GetXattrAsync(caller, file.Handle, XattrNames.AccessAcl, list);
         return kernelReadsAcls && !length.Failed && rights.HasAcl(file.Handle.Packed, list.AsSpan(0, length.Value));
     }
 

@@ -7,10 +7,6 @@ namespace BfsClient.Mount.Fuse;
 internal sealed class XattrRequests(FileOperations files, RequestTable requests, KernelRights rights,
     CopyUpDetector copyUps, ReadBuffers buffers)
 {
-    public static ReadOnlySpan<byte> AclName => "system.posix_acl_access"u8;
-
-    private static ReadOnlySpan<byte> CapabilitiesName => "security.capability"u8;
-
     public ValueTask SetXattr(FuseRequest request, ref FuseReader reader)
     {
         FuseSetXattrIn set = reader.Take<FuseSetXattrIn>();
@@ -20,7 +16,7 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
         NoteChange(request.Node, name);
         reader.Require(set.Flags <= (uint)ExtendedChange.Replace, Errno.EINVAL);
         // Older kernels pass this on from any user, unchecked: its sender would be taken for capable.
-        reader.Require(!(value.IsEmpty && name.SequenceEqual(CapabilitiesName)), Errno.EINVAL);
+        reader.Require(!(value.IsEmpty && name.SequenceEqual(XattrNames.Capabilities)), Errno.EINVAL);
         reader.Require(value.Length <= FileLimits.MaxExtendedBytes, Errno.ENOSPC);
         return !reader.Ok ? default
             : requests.ReplyStatusAsync(request, files.SetXattrAsync(request.Caller, request.Node, name,
@@ -38,7 +34,7 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
 
     private void NoteChange(FileHandle file, ReadOnlySpan<byte> name)
     {
-        if (name.SequenceEqual(AclName))
+        if (name.SequenceEqual(XattrNames.AccessAcl))
         {
             rights.InvalidateAcl(file.Packed);
         }
@@ -52,7 +48,7 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
         {
             return default;
         }
-        if (name.SequenceEqual(CapabilitiesName))
+        if (name.SequenceEqual(XattrNames.Capabilities))
         {
             copyUps.NoteCapabilitiesRead(request.Node);
         }
@@ -61,7 +57,8 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
         ValueTask<Outcome<int>> pending = name switch
         {
             _ when lists => files.ListXattrAsync(request.Caller, request.Node, room),
-            _ when name.SequenceEqual(AclName) => GetAclAsync(request, room),
+            _ when name.SequenceEqual(XattrNames.AccessAcl) => GetAclAsync(request, room),
+            _ when name.SequenceEqual(XattrNames.SelinuxLabel) => GetLabelAsync(request, room),
             _ => files.GetXattrAsync(request.Caller, request.Node, name, room),
         };
         return ReplyXattrAsync(request, (int)Math.Min(get.Size, FileLimits.MaxExtendedBytes), buffer, pending);
@@ -71,12 +68,21 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<int>> GetAclAsync(FuseRequest request, Memory<byte> room)
     {
-        Outcome<int> length = await files.GetXattrAsync(request.Caller, request.Node, AclName, room);
+        Outcome<int> length = await files.GetXattrAsync(request.Caller, request.Node, XattrNames.AccessAcl, room);
         if (length.Error is Errno.Ok or Errno.ENODATA)
         {
             rights.NoteAclSent(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
         }
         return length;
+    }
+
+    /// <summary>
+    /// The drive stores labels that programs set, but labels no file itself. After EOPNOTSUPP, "ls -l" asks no more.
+    /// </summary>
+    private async ValueTask<Outcome<int>> GetLabelAsync(FuseRequest request, Memory<byte> room)
+    {
+        Outcome<int> length = await files.GetXattrAsync(request.Caller, request.Node, XattrNames.SelinuxLabel, room);
+        return length.Error == Errno.ENODATA ? Errno.EOPNOTSUPP : length;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]

@@ -21,10 +21,14 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
             ? xattrs.SetAsync(cred, file, name, change, value, call)
             : SetEncryptedAsync(cred, file, name.ToArray(), change, value.ToArray(), call);
 
-    /// <summary>It leaves out the encrypted ones that the caller or the mount cannot read.</summary>
+    /// <summary>It leaves out the encrypted ones that this client cannot read.</summary>
     public async ValueTask<Outcome<int>> ListAsync(Credentials cred, FileHandle file, Memory<byte> names,
         CallToken? call)
     {
+        if (xattrs.IsKnownToHaveNone(cred, file))
+        {
+            return new Outcome<int>(Errno.Ok, 0);
+        }
         Outcome<FileKeys> known = await keys.GetAsync(cred, file, isCurrent: false, call);
         if (known.Failed || !known.Value.Mark.Exists)
         {
@@ -35,12 +39,15 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
         {
             return stored.Error;
         }
+        // Listing needs no permission, but an encrypted name is stored with its value, which does.
+        Credentials capable =
+            cred with { Groups = [FileLimits.CapableGroup, .. cred.Groups.Take(FileLimits.MaxGroups - 1)] };
         List<byte[]> shown = [];
         foreach (byte[] name in stored.Value)
         {
             Outcome<(byte[] Name, byte[] Value)> plain = !name.AsSpan().StartsWith(StoredName.AttributePrefix)
                 ? (name, [])
-                : await ReadAsync(cred, file, known.Value, name, call);
+                : await ReadAsync(capable, file, known.Value, name, call);
             if (plain.Error is not (Errno.Ok or Errno.ENODATA or Errno.EACCES or Errno.ENOKEY))
             {
                 return plain.Error;

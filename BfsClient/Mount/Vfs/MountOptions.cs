@@ -25,8 +25,8 @@ public sealed record MountOptions
     /// <summary>No caching: every single operation is linearizable.</summary>
     public bool Strict { get; init; }
 
-    /// <summary>Enables extended attributes, which the kernel and "ls -l" then query for each file.</summary>
-    public bool ExtendedAttributes { get; init; }
+    /// <summary>Programs can read and set extended attributes and ACLs.</summary>
+    public bool ExtendedAttributes { get; init; } = true;
 
     /// <summary>A mutation returns when the replicas have executed it.</summary>
     public bool Synchronous { get; init; }
@@ -122,7 +122,7 @@ public sealed record MountOptions
         "dev" or "nodev" => options with { AllowDevices = name == "dev" },
         "exec" or "noexec" => options with { NoExecute = name == "noexec" },
         "strict" => options with { Strict = true },
-        "xattr" => options with { ExtendedAttributes = true },
+        "xattr" or "noxattr" => options with { ExtendedAttributes = name == "xattr" },
         "uring" or "nouring" => options with { OverIoUring = name == "uring" },
         "sync" or "async" => options with { Synchronous = name == "sync" },
         _ => null,

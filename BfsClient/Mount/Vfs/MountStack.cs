@@ -91,7 +91,7 @@ internal sealed class MountStack
         OpenOperations opens = new(options, cache, mutator, leases, _writes, InodeReader, _open, files, removals,
             heartbeat, listings, attributes);
         SeekOperations seeks = new(ordered, _writes, attributes, nowMicros);
-        XattrOperations xattrs = new(ordered, mutator, _writes, _open, attributes);
+        XattrOperations xattrs = new(ordered, cache, mutator, leases, _writes, _open, attributes);
         NameOperations names = new(options, cache, mutator, _open, removals, attributes);
         DataOperations contents = new(options, cache, Updater, _writes, leases, reader, _guard);
         RangeOperations ranges = new(_writes, _open, attributes, seeks);

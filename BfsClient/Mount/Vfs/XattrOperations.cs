@@ -1,26 +1,33 @@
+using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;
 
-/// <summary>Extended attributes, and the flags of chattr(1).</summary>
-internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuffer writes, OpenInodeTable open,
-    AttributeOperations attributes)
+/// <summary>
+/// Extended attributes, and the flags of chattr(1). Most files have none, but are asked all the time: by the kernel
+/// before it writes, and by ls and cp. Flags in their cached attributes answer that, with no request and no flush.
+/// </summary>
+internal sealed class XattrOperations(OrderedRpc rpc, ClientCache cache, Mutator mutator, LockLeases leases,
+    WriteBuffer writes, OpenInodeTable open, AttributeOperations attributes)
 {
+    /// <summary>Whether the cache says that the file has no extended attribute at all.</summary>
+    public bool IsKnownToHaveNone(in Credentials cred, FileHandle file) =>
+        cache.Lacks(cred, file, AttributeFlags.HasExtended);
+
     /// <inheritdoc cref="FileOperations.GetXattrAsync"/>
     public ValueTask<Outcome<int>> GetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
         Memory<byte> value, CallToken? call)
     {
+        AttributeFlags flag = FlagOf(name);
+        if (cache.Lacks(cred, file, flag))
+        {
+            return new(Errno.ENODATA);
+        }
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetExtended, cred, file);
         writer.Name(name);
-        AttributeFlags flag = name switch
-        {
-            _ when name.SequenceEqual("system.posix_acl_access"u8) => AttributeFlags.HasAccessList,
-            _ when name.SequenceEqual("system.posix_acl_default"u8) => AttributeFlags.HasDefaultList,
-            _ => AttributeFlags.HasExtended,
-        };
         return ReadIfFlaggedAsync(cred, buffer.Written(writer), value, flag, Errno.ENODATA, call);
     }
 
@@ -40,7 +47,8 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         writer.Name(name);
         writer.U8((byte)change);
         writer.Bytes(value);
-        return FlushThenSetAsync(new OpaqueMutation(FileOp.SetExtended, cred, file, arguments), call);
+        OpaqueMutation mutation = new(FileOp.SetExtended, cred, file, arguments);
+        return FlushThenSetAsync(mutation, TrivialAcl.Parse(name, change, value), call);
     }
 
     /// <inheritdoc cref="FileOperations.ProtectAsync"/>
@@ -56,7 +64,16 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         return changed.Error == Errno.ENOSYS ? Errno.EOPNOTSUPP : changed;
     }
 
-    /// <summary>Most files have no extended attributes, which a flag in their cached attributes says.</summary>
+    /// <summary>The flag that a file has if it has this attribute.</summary>
+    private static AttributeFlags FlagOf(ReadOnlySpan<byte> name) => name switch
+    {
+        _ when name.SequenceEqual(XattrNames.AccessAcl) => AttributeFlags.HasAccessList,
+        _ when name.SequenceEqual(XattrNames.DefaultAcl) => AttributeFlags.HasDefaultList,
+        _ when name.SequenceEqual(XattrNames.Capabilities) => AttributeFlags.HasCapabilities,
+        _ => AttributeFlags.HasExtended,
+    };
+
+    /// <summary>Gets the attributes first, so that their flags answer the next questions about the file.</summary>
     /// <param name="ifNone">The status if the file lacks the flag.</param>
     private async ValueTask<Outcome<int>> ReadIfFlaggedAsync(Credentials cred, OpBuffer request,
         Memory<byte> destination, AttributeFlags flag, Errno ifNone, CallToken? call)
@@ -72,12 +89,33 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
     }
 
     /// <summary>Earlier writes go first: they would clear new capabilities, or a new ACL might forbid them.</summary>
-    private async ValueTask<Errno> FlushThenSetAsync(OpaqueMutation mutation, CallToken? call)
+    private async ValueTask<Errno> FlushThenSetAsync(OpaqueMutation mutation, TrivialAcl? acl, CallToken? call)
     {
         if (open.Find(mutation.File) is { } inode)
         {
             await writes.FlushAsync(inode);
         }
-        return await mutator.MutateAsync(mutation, call);
+        if (acl is not { } trivial || !TryGetHeldAndOwned(mutation, out FileAttributes file)
+            || (file.Flags & trivial.Flag) != 0)
+        {
+            return await mutator.MutateAsync(mutation, call);
+        }
+        // There is no ACL to remove, and no other mount can add one. What remains is a chmod, which is predicted.
+        if (trivial.ApplyTo(file.Mode) is not { } mode)
+        {
+            return Errno.Ok;
+        }
+        AttributeChange chmod = default(AttributeChange) with { Mask = SetAttrMask.Mode, Mode = mode };
+        return await mutator.MutateAsync(new SetAttrMutation(mutation.Credentials, mutation.File, chmod), call);
+    }
+
+    /// <summary>A file under this mount's delegation whose ACL the caller may set.</summary>
+    private bool TryGetHeldAndOwned(Mutation mutation, out FileAttributes file)
+    {
+        uint user = mutation.Credentials.Uid;
+        return cache.Inodes.TryGetLeased(mutation.File, out file) && !mutation.File.IsOfSnapshot()
+            && leases.Holds(mutation.File) && cache.Access.ModeApplies(user) && (user == 0 || user == file.Uid)
+            && (FileTypes.IsRegular(file) || FileTypes.IsDirectory(file))
+            && (file.Flags & AttributeFlags.Protection) == 0;
     }
 }

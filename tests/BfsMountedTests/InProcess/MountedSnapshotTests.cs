@@ -21,7 +21,7 @@ public sealed class MountedSnapshotTests : IDisposable
     [MountedFact]
     public void Programs_read_snapshots_and_cannot_change_them()
     {
-        using MountedDrive live = new(_service[0], "xattr");
+        using MountedDrive live = new(_service[0]);
         live.Run("""
             mkdir -p t/d; echo old > t/f; ln t/f t/d/hard; ln -s f t/soft; chmod 640 t/f
             head -c 700000 /dev/urandom > t/big; cp /bin/echo t/echo; cp -a t expected; test ! -e .snapshots

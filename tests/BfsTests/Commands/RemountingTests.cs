@@ -31,7 +31,7 @@ public class RemountingTests
         CommandException refused = Assert.Throws<CommandException>(() =>
             Remounting.Change(MountedWith, "rw", $"rw,{OfTable},{word}"));
         Assert.StartsWith($"mount option '{word}': cannot change while", refused.Message, StringComparison.Ordinal);
-        Assert.Throws<CommandException>(() => Remounting.Change("", "rw", "remount,xattr"));
+        Assert.Throws<CommandException>(() => Remounting.Change("", "rw", "remount,noxattr"));
         Assert.Contains("unknown", Assert.Throws<CommandException>(() =>
             Remounting.Change("", "rw", "remount,frobnicate")).Message, StringComparison.Ordinal);
     }

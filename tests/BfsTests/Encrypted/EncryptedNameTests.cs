@@ -52,6 +52,20 @@ public sealed class EncryptedNameTests
     }
 
     [Fact]
+    public void A_user_who_may_not_read_a_file_gets_the_names_of_its_attributes_but_no_values()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Owner;
+        FileHandle file = mount.Ok(mount.Files.CreateAsync(s_root, drive.Top, "f"u8, 0x180, OpenMode.ReadWrite)).Handle;
+        Assert.Equal(Errno.Ok, mount.SetXattr(file, "user.a", "value"));
+        Caller other = new(1000, 1000);
+        byte[] room = new byte[FileLimits.MaxExtendedBytes];
+
+        Assert.Equal("user.a\0"u8, room.AsSpan(0, mount.Ok(mount.Files.ListXattrAsync(other, file, room))));
+        Assert.Equal(Errno.EACCES, drive.Drive.Wait(mount.Files.GetXattrAsync(other, file, "user.a"u8, room)).Error);
+    }
+
+    [Fact]
     public void A_directory_with_many_long_names_lists_and_loses_them_all()
     {
         using EncryptedDrive drive = new(delegates: true);

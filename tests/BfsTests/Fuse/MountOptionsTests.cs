@@ -29,6 +29,17 @@ public class MountOptionsTests
             options.SoftTimeoutMillis));
     }
 
+    [Theory]
+    [InlineData("", true)]
+    [InlineData("xattr", true)]
+    [InlineData("noxattr", false)]
+    [InlineData("noxattr,xattr", true)]
+    public void Extended_attributes_are_on_unless_turned_off(string text, bool areOn)
+    {
+        Assert.True(MountOptions.TryParse(text, out MountOptions options, out _));
+        Assert.Equal(areOn, options.ExtendedAttributes);
+    }
+
     [Fact]
     public void Strict_caches_nothing()
     {
