@@ -1,151 +1,109 @@
-using System.Runtime.InteropServices;
+using System.Numerics;
 
-namespace BfsTests.Mounted;
+namespace BfsTests.Mounted.Differential;
 
 /// <summary>
-/// Users with and without capabilities make the same random calls on a drive and on ext4: each is allowed the same.
+/// Users with and without capabilities make the same random calls on a mount and on ext4. Each call has the same
+/// result, another mount then sees the same tree, and nothing outside the mount has changed.
 /// </summary>
 [Collection("Mounted")]
-public sealed partial class RandomRightsTests : ClusterTest
+[Trait("Category", "Mounted")]
+public sealed class DifferentialTests(KindsOfMount mounts) : IClassFixture<KindsOfMount>
 {
-    private const int Calls = 1000;
-    private const int WriteOnly = 1, ReadWrite = 2, Create = 0x40, Truncate = 0x200, Append = 0x400;
+    /// <summary>Only ends a run in which some operation can never succeed.</summary>
+    private const int MaxRounds = 1000;
 
-    /// <summary>Else a program that another test starts meanwhile would keep the file, and its disk busy.</summary>
-    private const int CloseOnExec = 0x80000;
+    private const string Describe = """
+        find . -printf '%p %y %m %U:%G %n %l\n' | sort
+        find . -type f -exec cksum {} + | sort
+        find . | sort | xargs getfattr -h -d -e hex -m '^user|^system.posix'
+        """;
 
-    private static readonly uint[] s_modes = [.. "0 555 600 644 666 700 711 755 770 777 1777".Split(' ')
-        .Select(mode => Convert.ToUInt32(mode, 8))];
+    /// <summary>The plain mount, each other kind, and each pair of these.</summary>
+    public static TheoryData<string> Kinds => [.. Enumerable.Range(0, 2 * (int)MountKind.Coded)
+        .Where(kind => BitOperations.PopCount((uint)kind) <= 2).Select(kind => $"{(MountKind)kind}")];
 
-    private static readonly int Seeds = TestSize.Of(4, longRun: 16);
+    [LoopDisksTheory]
+    [MemberData(nameof(Kinds))]
+    [Trait("Category", "Slow")]
+    public void Every_kind_of_mount_behaves_like_ext4(string kind)
+    {
+        for (int seed = 0; seed < TestSize.Of(1, longRun: 4); seed++)
+        {
+            MountKind parsed = Enum.Parse<MountKind>(kind);
+            Compare(parsed, (100 * seed) + (int)parsed, minRounds: TestSize.Of(8, longRun: 40));
+        }
+    }
 
     [LoopDisksFact]
     [Trait("Category", "Long")]
     public void Each_user_is_allowed_exactly_what_ext4_allows()
     {
-        string drive = BorrowDrive("xattr,allow_other");
-        string local = Cluster.PathOf("local");
-        using var disk = new LoopDisks(Cluster.PathOf("images"), [local], megabytes: 64, "ext4");
-        Cluster.Work(drive, "chmod 755 ..");
-        List<string> results = [];
-        for (int seed = 0; seed < Seeds; seed++)
-        {
-            string expected = $"{local}/{seed}", actual = $"{drive}/{seed}";
-            Cluster.Work(drive, $"mkdir -m 777 {expected} {actual}");
-            var random = new Random(seed);
-            for (int step = 0; step < Calls; step++)
-            {
-                var who = ThreadIdentity.Choose(random);
-                (string what, Func<string, int> call) = ChooseCall(random, expected);
-                string said = $"seed {seed}, step {step}: {who} {what}";
-                results.Add(who.Do(() => call(expected)));
-                string result = who.Do(() => call(actual));
-                Assert.True(result == results[^1], $"{said}: {result}, but on ext4: {results[^1]}");
-            }
-            const string list = "find . -printf '%p %m %U:%G %n\\n' | sort; find . | sort | xargs getfacl -n";
-            Assert.Equal(Cluster.Work(expected, list), Cluster.Work(actual, list));
-        }
+        int seeds = TestSize.Of(4, longRun: 16);
+        string[] results = [.. Enumerable.Range(1000, seeds).SelectMany(seed => Compare(MountKind.Plain, seed, 40))];
         Assert.All(["done", "Permission denied", "Operation not permitted"],
-            kind => Assert.InRange(results.Count(result => result == kind), 25 * Seeds, Seeds * Calls));
+            kind => Assert.InRange(results.Count(result => result == kind), 25 * seeds, results.Length));
     }
 
-    /// <param name="model">A tree whose names the call is likely to be about.</param>
-    /// <returns>The call is given the top of a tree, and returns what the C library does.</returns>
-    private static (string What, Func<string, int> Call) ChooseCall(Random random, string model)
+    /// <returns>For each call "done", or its error.</returns>
+    private List<string> Compare(MountKind kind, int seed, int minRounds)
     {
-        string Among(IEnumerable<string> paths)
-        {
-            string[] names = [.. paths.Select(path => path[model.Length..]).Order(StringComparer.Ordinal)];
-            return names.Length == 0 ? "/a" : names[random.Next(names.Length)];
-        }
-        string Fresh() =>
-            $"{Among([model, .. Directory.GetDirectories(model, "*", SearchOption.AllDirectories)])}/{random.Next(4)}";
-        string old = Among(Directory.GetFileSystemEntries(model, "*", SearchOption.AllDirectories)), fresh = Fresh();
-        uint mode = s_modes[random.Next(s_modes.Length)];
-        int user = random.Next(-1, 4), group = random.Next(4);
-        byte[] list = AccessList(random);
-        (string What, Func<string, int> Call)[] calls =
-        [
-            ("mkdir", top => MakeDirectory(top + fresh, mode)),
-            ("create", top => Use(top + fresh, Create | WriteOnly, mode)),
-            ("append", top => Use(top + old, ReadWrite | Append)),
-            ("overwrite", top => Use(top + old, WriteOnly | Truncate)),
-            ("read", top => Use(top + old, flags: 0)),
-            ("remove", top => Remove(top + old)),
-            ("rename", top => Rename(top + old, top + fresh)),
-            ("link", top => Link(top + old, top + fresh)),
-            ("chmod", top => ChangeMode(top + old, mode)),
-            ("chown", top => ChangeOwner(top + old, user, group)),
-            ("touch", top => SetTimes(top + old, null)),
-            ("set times", top => SetTimes(top + old, [5, 5])),
-            ("setfattr", top => SetExtended(top + old, "user.a", [1], 1, 0)),
-            ("setfacl", top => SetExtended(top + old, "system.posix_acl_access", list, list.Length, 0)),
-            ("setfacl -d", top => SetExtended(top + old, "system.posix_acl_default", list, list.Length, 0)),
-        ];
-        (string what, Func<string, int> call) = calls[random.Next(calls.Length)];
-        return ($"{what} {old} {fresh}", call);
+        (ClusterFixture cluster, string expected, string actual, string drive, string path) = mounts.Mount(kind);
+        string outside = $"find . -path .{path} -prune -o -printf '%p %C@\\n'";
+        string before = cluster.Work(drive, outside);
+
+        List<string> results = MakeCalls(expected, actual, kind.HasFlag(MountKind.Limited), seed, minRounds);
+
+        Assert.Equal(cluster.Work(expected, Describe), cluster.Work(drive + path, Describe));
+        Assert.Equal(before, cluster.Work(drive, outside));
+        return results;
     }
 
-    /// <summary>Entries for the owner, a user, the group, the mask and others, as the kernel takes them.</summary>
-    private static byte[] AccessList(Random random)
+    /// <summary>
+    /// A round has each operation once, in the top directory or anywhere. Rounds go on until each has succeeded in the
+    /// top directory, the only one that a mount may know by another number than the replicas do.
+    /// </summary>
+    private static List<string> MakeCalls(string expected, string actual, bool isLimited, int seed, int minRounds)
     {
-        byte[] Entry(byte tag, int id) =>
-            [tag, 0, .. random.GetItems<byte>([0, 5, 7], 1), 0, .. BitConverter.GetBytes(id)];
-        return [2, 0, 0, 0, .. Entry(1, -1), .. Entry(2, random.Next(1, 4)), .. Entry(4, -1), .. Entry(16, -1),
-            .. Entry(32, -1)];
+        Random random = new(seed);
+        List<string> results = [];
+        HashSet<string> untried = [.. RandomCall.Operations.Select(operation => operation.Name)];
+        for (int round = 0; round < minRounds || untried.Count > 0; round++)
+        {
+            Assert.True(round < MaxRounds, $"seed {seed}: never done in the top: {string.Join(", ", untried)}");
+            foreach ((string name, Func<RandomCall, string, string> run) in Shuffled(random))
+            {
+                // Extra rounds are for the untried operations, and a few others to make what those need.
+                bool isExtra = round >= minRounds;
+                if (isExtra && !untried.Contains(name) && random.Next(8) > 0)
+                {
+                    continue;
+                }
+                bool isInTop = isExtra || random.Next(2) == 0;
+                var who = ThreadIdentity.Choose(random, isLimited);
+                RandomCall call = new(random, expected, isInTop, firstId: isLimited ? 1 : 0);
+                (bool isDone, string text) = who.Do(() => run(call, expected));
+                (bool IsDone, string Text) result = who.Do(() => run(call, actual));
+                Assert.True(result == (isDone, text),
+                    $"seed {seed}, call {results.Count}: {name} by {who} ({call}): {result.Text}; on ext4: {text}");
+                results.Add(isDone ? "done" : text);
+                if (isDone && isInTop)
+                {
+                    untried.Remove(name);
+                }
+            }
+            // Else most calls would fail once a call has closed the top.
+            ThreadIdentity owner = new(FileCalls.OwnerOf(expected), Capabilities: 0);
+            Assert.All([expected, actual],
+                top => Assert.True(owner.Do(() => FileCalls.Done(Libc.ChangeMode(top, 0x1ff))).IsDone));
+        }
+        return results;
     }
 
-    /// <summary>Opens a file, reads or writes a byte, and closes it.</summary>
-    private static int Use(string path, int flags, uint mode = 0)
+    private static (string Name, Func<RandomCall, string, string> Run)[] Shuffled(Random random)
     {
-        int file = Open(path, flags | CloseOnExec, mode);
-        if (file < 0)
-        {
-            return file;
-        }
-        nint moved = flags == 0 ? Read(file, [0], 1) : Write(file, [1], 1);
-        int error = Marshal.GetLastPInvokeError();
-        if (Close(file) < 0)
-        {
-            return -1;
-        }
-        Marshal.SetLastPInvokeError(error);
-        return (int)moved;
+        (string, Func<RandomCall, string, string>)[] operations = [.. RandomCall.Operations];
+        random.Shuffle(operations);
+        return operations;
     }
-
-    [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Open(string path, int flags, uint mode);
-
-    [LibraryImport("libc", EntryPoint = "read", SetLastError = true)]
-    private static partial nint Read(int file, [Out] byte[] data, nint count);
-
-    [LibraryImport("libc", EntryPoint = "write", SetLastError = true)]
-    private static partial nint Write(int file, byte[] data, nint count);
-
-    [LibraryImport("libc", EntryPoint = "close", SetLastError = true)]
-    private static partial int Close(int file);
-
-    [LibraryImport("libc", EntryPoint = "mkdir", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int MakeDirectory(string path, uint mode);
-
-    [LibraryImport("libc", EntryPoint = "remove", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Remove(string path);
-
-    [LibraryImport("libc", EntryPoint = "rename", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Rename(string path, string newPath);
-
-    [LibraryImport("libc", EntryPoint = "link", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Link(string path, string newPath);
-
-    [LibraryImport("libc", EntryPoint = "chmod", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int ChangeMode(string path, uint mode);
-
-    [LibraryImport("libc", EntryPoint = "chown", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int ChangeOwner(string path, int user, int group);
-
-    [LibraryImport("libc", EntryPoint = "utime", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int SetTimes(string path, long[]? seconds);
-
-    [LibraryImport("libc", EntryPoint = "setxattr", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int SetExtended(string path, string name, byte[] value, nint size, int flags);
 }

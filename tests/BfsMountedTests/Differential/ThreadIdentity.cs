@@ -1,12 +1,13 @@
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 
-namespace BfsTests.Mounted;
+namespace BfsTests.Mounted.Differential;
 
 /// <summary>Who a thread of root's is to file systems for a moment. Users 0 to 3; 2 and 3 are in group 1 too.</summary>
-/// <param name="Capabilities">Bits: 1 chown, 2 dac_override, 4 dac_read_search, 8 fowner.</param>
+/// <param name="Capabilities">Bits: 1 chown, 2 dac_override, 4 dac_read_search, 8 fowner, 16 fsetid.</param>
 internal readonly partial record struct ThreadIdentity(int User, uint Capabilities)
 {
-    private const uint AllCapabilities = 15;
+    private const uint AllCapabilities = 31;
 
     /// <summary>_LINUX_CAPABILITY_VERSION_3, of the calling thread.</summary>
     private static uint[] Header => [0x20080522, 0];
@@ -14,8 +15,13 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
     /// <summary>The C library's setgroups is for all threads.</summary>
     private static nint SetGroupsCall => RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 116 : 159;
 
-    public static ThreadIdentity Choose(Random random)
+    /// <param name="isLimited">Only users 1 to 3, and without capabilities.</param>
+    public static ThreadIdentity Choose(Random random, bool isLimited)
     {
+        if (isLimited)
+        {
+            return new(random.Next(1, 4), Capabilities: 0);
+        }
         int user = random.Next(4);
         if (user == 0)
         {
@@ -24,22 +30,24 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
         return new(user, random.Next(2) == 0 ? 0 : (uint)random.Next(16));
     }
 
-    /// <param name="call">Returns what the C library does.</param>
-    /// <returns>"done", or the error in words.</returns>
-    public string Do(Func<int> call)
+    /// <returns>What the call returns, or its error in words.</returns>
+    public (bool IsDone, string Text) Do(Func<string> call)
     {
         // Effective, permitted and inheritable ones, twice.
         uint[] own = new uint[6], groups = new uint[1024];
         int groupCount = GetGroups(groups.Length, groups);
         Require(GetCapabilities(Header, own));
-        int error;
         try
         {
             Require(SystemCall(SetGroupsCall, User >= 2 ? 1 : 0, [1]));
             _ = SetGroup(User);
             _ = SetUser(User);
             Require(SetCapabilities(Header, [Capabilities, own[1], own[2], 0, own[4], own[5]]));
-            error = call() < 0 ? Marshal.GetLastPInvokeError() : 0;
+            return (true, call());
+        }
+        catch (Win32Exception failure)
+        {
+            return (false, failure.Message);
         }
         finally
         {
@@ -48,7 +56,6 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
             Require(SetCapabilities(Header, own));
             Require(SystemCall(SetGroupsCall, groupCount, groups));
         }
-        return error == 0 ? "done" : Marshal.GetPInvokeErrorMessage(error);
     }
 
     private static void Require(nint result) => Assert.Equal(0, result);
