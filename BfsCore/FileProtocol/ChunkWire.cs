@@ -60,17 +60,22 @@ internal readonly record struct ChunkWindow(ChunkId Chunk, int Bytes, uint Maske
 /// 0 for a write. Otherwise the chunk holds what the file has there at this change time, which must be its present one.
 /// </param>
 internal readonly record struct ChunkAttachment(ulong Offset, byte Flags, uint Slot, long ReservedNanos, int Bytes,
-    Digest Digest, long UnchangedNanos = 0)
+    Digest Digest, long UnchangedNanos = 0, ulong MinSizeBytes = 0)
 {
     public const int WireBytes = 33 + Digest.SizeBytes;
 
-    public static ChunkAttachment Read(ref WireReader reader) =>
-        new(reader.U64(), reader.U8(), reader.U32(), reader.I64(), reader.I32(), reader.Digest(), reader.I64());
+    public static ChunkAttachment Read(ref WireReader reader, bool takesMinSize)
+    {
+        ulong offset = reader.U64();
+        byte flags = WriteFlags.Read(ref reader, takesMinSize, out ulong minSizeBytes);
+        return new(offset, flags, reader.U32(), reader.I64(), reader.I32(), reader.Digest(), reader.I64(),
+            minSizeBytes);
+    }
 
     public void Write(ref WireWriter writer)
     {
         writer.U64(Offset);
-        writer.U8(Flags);
+        WriteFlags.Write(ref writer, Flags, MinSizeBytes);
         writer.U32(Slot);
         writer.I64(ReservedNanos);
         writer.I32(Bytes);

@@ -104,7 +104,7 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
             return Errno.Ok;
         }
         // An earlier error stays to be reported by close or fsync.
-        return file.SeenErrors == errorsBefore ? file.TakeError() : queue.LastError;
+        return file.SeenErrors == errorsBefore ? file.TakeError() : queue.ReportError();
     }
 
     private async ValueTask<Outcome<int>> FlushThenReadAsync(OpenFile file, ulong offset, Memory<byte> destination,

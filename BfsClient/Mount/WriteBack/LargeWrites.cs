@@ -80,8 +80,9 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
         return hasRoom && _waiting.Remove(inode);
     }
 
-    public ValueTask<Errno> SendAsync(OpenInode inode, WriteMutation write) =>
-        write.Bundle.IsChunk ? SendChunkAsync(inode, write.Bundle) : SendBulkAsync(inode, write);
+    /// <param name="hasRoom">Called if another upload may start before this write has its result.</param>
+    public ValueTask<Errno> SendAsync(OpenInode inode, WriteOrder.Turn turn, WriteMutation write, Action hasRoom) =>
+        write.Bundle.IsChunk ? SendChunkAsync(inode, turn, write.Bundle, hasRoom) : SendBulkAsync(inode, turn, write);
 
     /// <summary>
     /// A return of the delegation flushes locked files, and the large writes of other files may wait for a mount that
@@ -91,60 +92,73 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
         !mayStart && inode is { Locked: not null, Writes: { IsAwaited: true, HasBulkInFlight: false } };
 
     /// <summary>Data that cannot be stored or attached as a chunk goes to pages.</summary>
-    private async ValueTask<Errno> SendChunkAsync(OpenInode inode, WriteBundle bundle)
+    private async ValueTask<Errno> SendChunkAsync(OpenInode inode, WriteOrder.Turn turn, WriteBundle bundle,
+        Action hasRoom)
     {
+        WriteOrder order = inode.Writes.Order!;
         _chunksInFlight++;
-        if (inode.Cached.Last.Handle == inode.Handle)
-        {
-            bundle.FormerSizeBytes = inode.Cached.Last.SizeBytes;
-        }
         Errno error = Errno.EAGAIN;
         if (await chunks!.StoreAsync(bundle.DataBytes, bundle.CopyTo) is { } chunk)
         {
-            WriteMutation attach = new(bundle, chunk) { Delivery = Delivery.Background };
-            error = await leases.MutateAsync(inode, attach, call: null);
+            if (order.MustWait(turn, WriteOrder.Need.Sent))
+            {
+                // One slow upload must not hold up the next ones. Dirty data bounds the chunks that wait.
+                _chunksInFlight--;
+                hasRoom();
+                _ = await order.WaitAsync(turn, WriteOrder.Need.Sent);
+                _chunksInFlight++;
+            }
+            error = await order.SendAsync(turn, new WriteMutation(bundle, chunk) { Delivery = Delivery.Background });
             chunks.NoteRefusal(error);
         }
         if (error is Errno.EAGAIN or Errno.EBUSY or Errno.ENOSPC or Errno.EDQUOT)
         {
-            error = await SendPiecesAsync(inode, bundle);
+            error = await SendPiecesAsync(inode, turn, bundle);
         }
         _chunksInFlight--;
         return error;
     }
 
-    /// <summary>A Write fails as a whole, so near a limit its pieces are sent again one by one.</summary>
+    /// <summary>A Write fails as a whole, so near a limit its pieces are sent again, each by itself.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Errno> SendBulkAsync(OpenInode inode, WriteMutation write)
+    private async ValueTask<Errno> SendBulkAsync(OpenInode inode, WriteOrder.Turn turn, WriteMutation write)
     {
         _bulkInFlight++;
-        Errno error = await leases.MutateAsync(inode, write, call: null);
+        Errno error = await inode.Writes.Order!.SendAsync(turn, write);
         if (error is Errno.ENOSPC or Errno.EDQUOT)
         {
-            error = await SendPiecesAsync(inode, write.Bundle);
+            error = await SendPiecesAsync(inode, turn, write.Bundle);
         }
         _bulkInFlight--;
         return error;
     }
 
-    private async ValueTask<Errno> SendPiecesAsync(OpenInode inode, WriteBundle bundle)
+    /// <summary>One run at a time, whose pieces are in flight together and have an order of their own.</summary>
+    private async ValueTask<Errno> SendPiecesAsync(OpenInode inode, WriteOrder.Turn turn, WriteBundle bundle)
     {
-        Errno error = Errno.Ok;
-        foreach (WritePiece piece in bundle.Pieces)
+        Errno error = await inode.Writes.Order!.WaitAsync(turn, WriteOrder.Need.Done);
+        if (error != Errno.Ok)
         {
-            WriteBundle single = new() { FormerSizeBytes = bundle.FormerSizeBytes };
-            single.TryAdd(piece);
-            Errno status = await leases.MutateAsync(inode, new WriteMutation(single), call: null);
-            if (status == Errno.EIO)
+            return error;
+        }
+        WriteOrder order = new(inode, leases);
+        foreach (Task<Errno> result in bundle.Pieces.ConvertAll(piece => SendPieceAsync(order, piece)))
+        {
+            if (await result is not Errno.Ok and var failure)
             {
-                // On a soft mount each further piece would wait for a timeout of its own.
-                return status;
-            }
-            if (status != Errno.Ok)
-            {
-                error = status;
+                error = failure;
             }
         }
+        return error;
+    }
+
+    private static async Task<Errno> SendPieceAsync(WriteOrder order, WritePiece piece)
+    {
+        WriteBundle single = new();
+        single.TryAdd(piece);
+        WriteOrder.Turn turn = order.Begin(single);
+        Errno error = await order.SendAsync(turn, new WriteMutation(single));
+        order.End(turn, error);
         return error;
     }
 }

@@ -130,7 +130,7 @@ public sealed class OpenFile
             return Errno.Ok;
         }
         SeenErrors = queue.ErrorCount;
-        return queue.LastError;
+        return queue.ReportError();
     }
 
     /// <summary>Whether the inode has had a loss that no fsync of this file has reported.</summary>

@@ -328,7 +328,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         large.NoteSent(inode);
     }
 
-    /// <summary>A Reserve has its result.</summary>
+    /// <summary>A Reserve has its result, or an upload has made room for another.</summary>
     public void OnReserved()
     {
         SendWaiting();
@@ -358,11 +358,11 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         }
     }
 
-    private ValueTask<Errno> RouteAsync(OpenInode inode, WriteMutation write)
+    private ValueTask<Errno> RouteAsync(OpenInode inode, WriteOrder.Turn turn, WriteMutation write)
     {
         if (write.Bundle.HasPatches)
         {
-            return patches.SendAsync(inode, write);
+            return PatchAsync(inode, turn, write);
         }
         if (inode.Encrypted is not null)
         {
@@ -372,7 +372,16 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
                 updater.StoreWritten(inode.Cached, piece.Offset, piece.Data, appends: false, piece.File.MaxCachedBytes);
             }
         }
-        return write.IsBulk ? large.SendAsync(inode, write) : leases.MutateAsync(inode, write, call: null);
+        return write.IsBulk ? large.SendAsync(inode, turn, write, OnReserved)
+            : inode.Writes.Order!.SendAsync(turn, write);
+    }
+
+    /// <summary>A patch may need a read first, so it is never in flight with other extensions of its file.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Errno> PatchAsync(OpenInode inode, WriteOrder.Turn turn, WriteMutation write)
+    {
+        Errno error = await inode.Writes.Order!.WaitAsync(turn, WriteOrder.Need.Extended);
+        return error != Errno.Ok ? error : await patches.SendAsync(inode, write);
     }
 
     private WriteBundle RentBundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
@@ -381,7 +390,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
     private async ValueTask SendAsync(OpenInode inode, WriteMutation write)
     {
         (WriteBundle bundle, uint setId) = (write.Bundle, inode.SetId);
-        Errno error = await RouteAsync(inode, write);
+        WriteOrder order = inode.Writes.Order ??= new WriteOrder(inode, leases);
+        WriteOrder.Turn turn = order.Begin(bundle);
+        Errno error = await RouteAsync(inode, turn, write);
+        order.End(turn, error);
         inode.Writes.Remove(bundle, error);
         if (error != Errno.Ok)
         {

@@ -32,8 +32,8 @@ internal sealed class WriteBundle
     /// <summary>The run begins a window, and is to be stored as its chunk.</summary>
     public bool IsChunk { get; set; }
 
-    /// <summary>The file's size before a chunk's upload, during which later writes may extend it.</summary>
-    public ulong FormerSizeBytes { get; set; } = ulong.MaxValue;
+    /// <summary>The highest end of its pieces.</summary>
+    public ulong End { get; private set; }
 
     public bool IsOneRange => Pieces.Count == 1 || IsBulk;
 
@@ -53,6 +53,7 @@ internal sealed class WriteBundle
         }
         Pieces.Add(piece);
         DataBytes += piece.DataBytes;
+        End = Math.Max(End, piece.End);
         _encryptedBlocks += piece.EncryptedBlockCount;
         HasPatches |= piece.IsPatch;
         return true;
@@ -64,25 +65,26 @@ internal sealed class WriteBundle
         BfsAssert.That(IsEmpty || piece.Continues(Pieces[^1]));
         Pieces.Add(piece);
         DataBytes += piece.DataBytes;
+        End = piece.End;
     }
 
     /// <summary>Whether it replaces data of a file of this size.</summary>
-    public bool Overwrites(ulong sizeBytes) =>
-        Pieces.Exists(piece => !piece.Appends && piece.Offset < Math.Min(sizeBytes, FormerSizeBytes));
+    public bool Overwrites(ulong sizeBytes) => Pieces.Exists(piece => !piece.Appends && piece.Offset < sizeBytes);
 
     /// <summary>An upper bound on the arguments after the handle.</summary>
     public int ArgumentBytes => 2 + (Pieces.Count * PartBytes) + DataBytes;
 
-    public void WriteArguments(ref WireWriter writer)
+    /// <param name="minSizeBytes">See <see cref="WriteMutation.MinSizeBytes"/>.</param>
+    public void WriteArguments(ref WireWriter writer, ulong minSizeBytes = 0)
     {
         if (IsOneRange)
         {
             writer.U64(Pieces[0].Offset);
-            writer.U8(Pieces[0].Flags);
+            WriteFlags.Write(ref writer, Pieces[0].Flags, minSizeBytes);
         }
         else
         {
-            writer.U8(Pieces[0].Flags);
+            WriteFlags.Write(ref writer, Pieces[0].Flags, minSizeBytes);
             writer.U8((byte)Pieces.Count);
             foreach (WritePiece piece in Pieces)
             {
@@ -107,7 +109,7 @@ internal sealed class WriteBundle
     }
 
     /// <summary>The encoded operation, valid until the bundle is reused.</summary>
-    public ReadOnlyMemory<byte> Encode(Mutation mutation)
+    public ReadOnlyMemory<byte> Encode(WriteMutation mutation)
     {
         if (Pieces.Count == 1)
         {
@@ -115,9 +117,10 @@ internal sealed class WriteBundle
         }
         // It is encoded again if its token was refused.
         ReturnBuffer();
-        _buffer = ArrayPool<byte>.Shared.Rent(mutation.EncodedBytes);
+        _buffer = ArrayPool<byte>.Shared.Rent(mutation.EncodedBytes + sizeof(ulong));
         WireWriter writer = new(_buffer);
-        mutation.Write(ref writer);
+        mutation.WriteHead(ref writer);
+        WriteArguments(ref writer, mutation.MinSizeBytes);
         return _buffer.AsMemory(0, writer.Length);
     }
 
@@ -136,7 +139,7 @@ internal sealed class WriteBundle
     public void Clear()
     {
         Pieces.Clear();
-        (DataBytes, IsChunk, FormerSizeBytes) = (0, false, ulong.MaxValue);
+        (DataBytes, IsChunk, End) = (0, false, 0);
         (_encryptedBlocks, HasPatches) = (0, false);
         ReturnBuffer();
     }

@@ -15,10 +15,15 @@ internal sealed class WriteMutation(WriteBundle bundle, ChunkAttachment? chunk =
 
     public BlockUpdate? Blocks => blocks;
 
+    /// <summary>
+    /// The replicas refuse it if the file is shorter. It is left out of a batch, whose changes execute in order.
+    /// </summary>
+    public ulong MinSizeBytes { get; set; }
+
     public override bool IsBulk => bundle.IsBulk;
 
     protected override int ArgumentBytes =>
-        chunk is null ? blocks?.ArgumentBytes ?? bundle.ArgumentBytes : ChunkAttachment.WireBytes;
+        chunk is null ? blocks?.ArgumentBytes ?? bundle.ArgumentBytes : ChunkAttachment.WireBytes + sizeof(ulong);
 
     /// <summary>A single piece is encoded in place, without another copy of its data.</summary>
     public override ReadOnlyMemory<byte> Encode(OpBuffer buffer) =>
@@ -29,7 +34,8 @@ internal sealed class WriteMutation(WriteBundle bundle, ChunkAttachment? chunk =
         if (chunk is { } stored)
         {
             byte flags = (byte)(bundle.Pieces[0].Flags & WriteQueue.KeepSetIdFlag);
-            (stored with { Offset = bundle.Pieces[0].Offset, Flags = flags }).Write(ref writer);
+            (stored with { Offset = bundle.Pieces[0].Offset, Flags = flags, MinSizeBytes = MinSizeBytes })
+                .Write(ref writer);
         }
         else if (blocks is not null)
         {

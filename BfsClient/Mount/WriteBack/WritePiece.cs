@@ -11,8 +11,9 @@ namespace BfsClient.Mount.WriteBack;
 /// </summary>
 internal sealed class WritePiece
 {
-    /// <summary>Credentials, fencing token, handle, offset and flags.</summary>
-    private const int HeadBytes = 12 + (4 * FileLimits.MaxGroups) + Mutation.FenceBytes + FileHandle.SizeBytes + 8 + 1;
+    /// <summary>Credentials, fencing token, handle, offset, flags and least size.</summary>
+    private const int HeadBytes =
+        12 + (4 * FileLimits.MaxGroups) + Mutation.FenceBytes + FileHandle.SizeBytes + 8 + 1 + 8;
 
     private const int PageBytes = 4096;
 
@@ -109,14 +110,14 @@ internal sealed class WritePiece
     public ReadOnlySpan<byte> Data => _buffer.AsSpan(HeadBytes, DataBytes);
 
     /// <summary>Encodes a Write of this piece in place, with the header in front of the data.</summary>
-    public ReadOnlyMemory<byte> Encode(Mutation mutation)
+    public ReadOnlyMemory<byte> Encode(WriteMutation mutation)
     {
-        int headBytes = mutation.HeadBytes + sizeof(ulong) + sizeof(byte);
+        int headBytes = mutation.HeadBytes + sizeof(ulong) + WriteFlags.BytesWith(mutation.MinSizeBytes);
         int start = HeadBytes - headBytes;
         WireWriter writer = new(_buffer.AsSpan(start, headBytes));
         mutation.WriteHead(ref writer);
         writer.U64(Offset);
-        writer.U8(Flags);
+        WriteFlags.Write(ref writer, Flags, mutation.MinSizeBytes);
         BfsAssert.That(writer.Remaining == 0);
         return _buffer.AsMemory(start, headBytes + DataBytes);
     }

@@ -18,7 +18,7 @@ internal readonly record struct ChunkPolicy(bool MayStart, bool Waits, ulong Siz
 
 /// <summary>
 /// One file's dirty data, in the order of the writes. It decides what may be sent next; <see cref="WriteBuffer"/> sends
-/// it. Overlapping pieces are never in flight together.
+/// it. Overlapping pieces are never in flight together, and <see cref="WriteOrder"/> orders those that extend the file.
 /// </summary>
 internal sealed class WriteQueue
 {
@@ -98,6 +98,9 @@ internal sealed class WriteQueue
 
     /// <summary>The file was synced, so a sync is likely to follow its next write too, and can carry it.</summary>
     public bool ExpectsSync { get; set; }
+
+    /// <summary>Of the operations in flight; null before the first.</summary>
+    public WriteOrder? Order { get; set; }
 
     public int ErrorCount { get; private set; }
 
@@ -387,6 +390,13 @@ internal sealed class WriteQueue
 
     /// <summary>Records an error for the next close or fsync: data was lost, or may have been.</summary>
     public void Fail(Errno error) => (ErrorCount, LastError) = (ErrorCount + 1, error);
+
+    /// <summary>The last error, which a program is about to be told.</summary>
+    public Errno ReportError()
+    {
+        Order?.ForgetFailure();
+        return LastError;
+    }
 
     /// <summary>A signal for when all writes so far have their results; null if they have.</summary>
     public Signal? WhenDone()

@@ -49,7 +49,7 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
     public Errno Attach(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
-        var attachment = ChunkAttachment.Read(ref reader);
+        var attachment = ChunkAttachment.Read(ref reader, volume.Has(Feature.OrderedWrites));
         if (!reader.Ok || attachment.Offset % ChunkWindows.WindowBytes != 0
             || attachment.Bytes is <= 0 or > ChunkWindows.WindowBytes
             || (attachment.Flags & ~WriteOperations.KeepSetIdsFlag) != 0)
@@ -87,6 +87,10 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         if (WriteScope.CheckRights(inode, attachment.Offset, attachment.Bytes, caller) is not Errno.Ok and var refusal)
         {
             return refusal;
+        }
+        if (inode.Size < attachment.MinSizeBytes)
+        {
+            return Errno.ERANGE;
         }
         ref readonly ChunkRecord slot = ref volume.Chunks[attachment.Slot];
         if (slot.Use != SlotUse.Reserved || slot.Client != caller.Client

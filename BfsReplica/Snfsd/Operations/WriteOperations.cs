@@ -14,7 +14,7 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
     {
         FileHandle handle = reader.Handle();
         ulong offset = reader.U64();
-        byte flags = reader.U8();
+        byte flags = WriteFlags.Read(ref reader, volume.Has(Feature.OrderedWrites), out ulong minSizeBytes);
         ReadOnlySpan<byte> data = reader.ToEnd();
         int maxBytes = volume.Has(Feature.BulkWrites) && !caller.IsWriteBack ? FileLimits.MaxBulkWriteBytes
             : FileLimits.MaxTransferBytes;
@@ -22,7 +22,7 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveToChange(handle, caller, out uint number);
+        Errno status = Resolve(handle, minSizeBytes, caller, out uint number);
         if (status != Errno.Ok)
         {
             return status;
@@ -39,14 +39,14 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
     public Errno WriteParts(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
-        byte flags = reader.U8();
+        byte flags = WriteFlags.Read(ref reader, volume.Has(Feature.OrderedWrites), out ulong minSizeBytes);
         int count = reader.U8();
         Span<(ulong Offset, int Bytes)> parts = stackalloc (ulong, int)[FileLimits.MaxParts];
         if (!TryReadParts(ref reader, parts, count, out ReadOnlySpan<byte> data) || (flags & ~KnownFlags) != 0)
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveToChange(handle, caller, out uint number);
+        Errno status = Resolve(handle, minSizeBytes, caller, out uint number);
         for (int i = 0; i < count && status == Errno.Ok; i++)
         {
             status = WriteAt(number, parts[i].Offset, data[..parts[i].Bytes], flags, caller);
@@ -170,6 +170,12 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Fil
         }
         data = reader.ToEnd();
         return reader.Ok && data.Length == total && total <= FileLimits.MaxTransferBytes;
+    }
+
+    private Errno Resolve(FileHandle handle, ulong minSizeBytes, scoped in Caller caller, out uint number)
+    {
+        Errno status = handles.ResolveToChange(handle, caller, out number);
+        return status == Errno.Ok && volume.GetInode(number).Size < minSizeBytes ? Errno.ERANGE : status;
     }
 
     /// <summary>Writes all of the data or, with an error, none of it.</summary>

@@ -140,6 +140,9 @@ internal enum Feature
 
     /// <summary>Handle generations keep moving while the agreed clock stands still.</summary>
     MovingGenerations = 9,
+
+    /// <summary>A write may require a least size of its file; see <c>WriteFlags</c>.</summary>
+    OrderedWrites = 10,
 }
 
 /// <summary>

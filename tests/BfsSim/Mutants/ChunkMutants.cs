@@ -4,7 +4,10 @@ namespace BfsSim.Mutants;
 internal static class ChunkMutants
 {
     private const string Storing = "chunks.md, Storing", Dropping = "chunks.md, Dropping";
-    private const string Reading = "chunks.md, Reading";
+    private const string Reading = "chunks.md, Reading", Order = "chunks.md, The order of writes";
+    private const string WriteOrder = "BfsClient/Mount/WriteBack/WriteOrder.cs";
+    private const string PrefixTest =
+        "WriteOrderTests.A_file_is_a_prefix_of_itself_in_whatever_order_its_operations_arrive";
     private const string Table = "BfsCore/Chunks/IChunkTable.cs", Rule = "Math.Max(reservedNanos, FreedNanos)";
     private const string RuleTest = "ChunkDroppingTests.A_fragment_waits_for_its_reservation_and_for_the_last_release";
 
@@ -40,6 +43,21 @@ internal static class ChunkMutants
             Host("FragmentCoding"), ".StartsWith(MemoryMarshal.AsBytes(digests));", ".Length >= 0;")
         {
             Test = "ChunkRepairTests.A_reader_has_a_replica_repair_a_flipped_bit_in_its_label_blocks_or_page_digests",
+        },
+        new("write-order-sent", "a write is sent after the earlier ones that extend its file", Order, WriteOrder,
+            "if (turn.Follows(earlier) && !suffices)", "if (turn.Follows(earlier) && !suffices && turn.Appends)")
+        {
+            Test = "WriteOrderTests.An_encrypted_file_is_a_prefix_of_itself_too",
+        },
+        new("write-order-size", "a write names the size that the earlier ones leave", Order, WriteOrder,
+            "write.MinSizeBytes = SizeBefore(turn);", "write.MinSizeBytes = Math.Min(SizeBefore(turn), 1);")
+        {
+            Test = PrefixTest,
+        },
+        new("write-order-gap", "no write follows a failed one before a program knows of that", Order, WriteOrder,
+            "_gap = (turn, error);", "_gap = (turn, Errno.Ok);")
+        {
+            Test = PrefixTest,
         },
     ];
 

@@ -8,13 +8,13 @@ namespace BfsTests.Fuse;
 /// <summary>Bulk writes, and writes that are the durable request, against the real file service.</summary>
 public sealed class BulkWriteBackTests : IDisposable
 {
-    private const int MiB = 1 << 20, HeadBytes = 29;
+    private const int MiB = 1 << 20;
 
     private readonly TestDrive _drive = new(TestDrive.SmallBytes) { CanLosePower = true, CarriesBulk = true };
     private TimedMount _mount = null!;
 
     private int[] BulkData =>
-        [.. _drive.OperationBytes.Where(bytes => bytes > Limits.MaxOperationBytes).Select(bytes => bytes - HeadBytes)];
+        [.. _drive.Own.Writes.Select(write => write.Length).Where(bytes => bytes > Limits.MaxOperationBytes)];
 
     public void Dispose() => _drive.Dispose();
 

@@ -265,11 +265,15 @@ public sealed class ChunkWriteBackTests
         OpenFile file = chunked.Writer.Create("file");
         chunked.Stores.Silent = 4;
         chunked.Drive.Own.FailNext(FileOp.Write, Errno.EIO);
+        List<long> sent = [];
+        chunked.Drive.Own.Sending = operation =>
+            sent.AddRange(operation.Span[0] == (byte)FileOp.Write ? [chunked.Drive.NowMicros()] : []);
         long start = chunked.Drive.NowMicros();
         chunked.Write(file, 0, Data(MiB));
         Assert.Equal(Errno.EIO, chunked.Writer.Flush(file));
         Assert.InRange(chunked.Drive.NowMicros() - start, 500_000, 600_000);
-        Assert.Single(chunked.Drive.Own.Log, FileOp.Write);
+        // All were sent before the first reply, so they would time out together.
+        Assert.InRange(sent[^1] - sent[0], 0, 999);
     }
 
     [Fact]

@@ -161,7 +161,7 @@ public class FileOperationsTests
         fixture.Client.FailNext(FileOp.Write, Errno.ENOSPC);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.WriteAsync(file, 0, Pattern(10), true)));
         fixture.RunUntil(() => fixture.Stack.DirtyBytes == 0);
-        Assert.Equal(Errno.ENOSPC, fixture.Wait(fixture.Files.WriteAsync(file, 10, Pattern(10), true)));
+        Assert.Equal(Errno.ENOSPC, fixture.Wait(fixture.Files.WriteAsync(file, 0, Pattern(10), true)));
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.WriteAsync(file, 20, Pattern(10), true)));
         Assert.Equal(Errno.ENOSPC, fixture.Wait(fixture.Files.FlushAsync(file)));
     }

@@ -31,6 +31,9 @@ internal sealed class TestChunkStores(TestDrive drive)
     /// <summary>The rate of one link that all answers share; 0 if they take no time.</summary>
     public long BytesPerSecond { get; set; }
 
+    /// <summary>Draws how long each message takes to reach its replica.</summary>
+    public Func<TimeSpan> Delay { get; set; } = () => TimeSpan.Zero;
+
     /// <summary>So many replicas ignore all messages.</summary>
     public int Silent { get; set; }
 
@@ -127,7 +130,7 @@ internal sealed class TestChunkStores(TestDrive drive)
                 return;
             }
             ChunkMessage request = new(PooledMessage.CopyOf(message.Bytes));
-            After(0, () =>
+            _drive.Timers.After(_stores.Delay(), () =>
             {
                 ChunkMessage answer = request.Header.Tag == ChunkTag.Store
                     ? _stores.Store(principal, request) : _stores.Fetch(principal, request.Header);

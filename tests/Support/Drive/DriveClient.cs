@@ -141,6 +141,9 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         }
     }
 
+    /// <summary>Executes one of the operations that are held, the first being 0, and sends its reply.</summary>
+    public void Complete(int index) => Release(index);
+
     /// <summary>Executes the last operation that is held, and sends its reply.</summary>
     public void CompleteLast() => Release(_held.Count - 1);
 
@@ -225,13 +228,16 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         }
         else if (op == FileOp.Write)
         {
-            (ulong offset, byte flags, int length) = (arguments.U64(), arguments.U8(), arguments.Remaining);
+            ulong offset = arguments.U64();
+            byte flags = WriteFlags.Read(ref arguments, takesMinSize: true, out _);
+            int length = arguments.Remaining;
             ulong end = new WireReader(result.AsSpan(sizeof(int))).Attributes().SizeBytes;
             Writes.Add(((flags & 1) != 0 ? end - (ulong)length : offset, length, flags));
         }
         else
         {
-            for ((byte flags, int parts) = (arguments.U8(), arguments.U8()); parts > 0; parts--)
+            byte flags = WriteFlags.Read(ref arguments, takesMinSize: true, out _);
+            for (int parts = arguments.U8(); parts > 0; parts--)
             {
                 Writes.Add((arguments.U64(), arguments.U16(), flags));
             }

@@ -91,9 +91,6 @@ internal sealed class TestDrive : IDisposable
 
     public ManualTimers Timers { get; }
 
-    /// <summary>The lengths of the ordered operations that no power failure has undone.</summary>
-    public IEnumerable<int> OperationBytes => _log.Select(entry => entry.Operation.Length);
-
     /// <summary>A drive on which <see cref="Own"/> has begun its session, as a mount does.</summary>
     public static TestDrive Started(long stepNanos = 1000, bool rootSquash = false)
     {

@@ -1,0 +1,200 @@
+using BfsClient.Mount.Async;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.WriteBack;
+
+/// <summary>
+/// Keeps a file that is written in order a prefix of itself: <b>no write executes before an earlier one that extends
+/// the file to a smaller size.</b> The replicas order concurrent requests either way, so such a write is sent after the
+/// earlier ones, and names the size that those will leave. If it overtakes them it is refused, and sent again.
+/// </summary>
+/// <param name="leases">Sends the mutations, fenced by the locks on the file.</param>
+internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
+{
+    /// <summary>The operations without a result, in the order of their writes.</summary>
+    private readonly List<Turn> _turns = [];
+
+    /// <summary>A failed write that has left the file short. Later ones fail too, until a program is told.</summary>
+    private (Turn Turn, Errno Error)? _gap;
+
+    /// <summary>A lower bound on the file's size at the replicas.</summary>
+    private ulong _sizeBytes;
+
+    /// <summary>The replicas use a version that takes no size with a write.</summary>
+    private bool _lacksConditions;
+
+    /// <summary>What an operation needs of the earlier ones that it follows.</summary>
+    internal enum Need
+    {
+        /// <summary>Those that extend the file are on their way.</summary>
+        Sent,
+
+        /// <summary>Those that extend the file have their results.</summary>
+        Extended,
+
+        /// <summary>All have their results.</summary>
+        Done,
+    }
+
+    /// <summary>Adds an operation behind all others. It must <see cref="End"/>.</summary>
+    public Turn Begin(WriteBundle bundle)
+    {
+        if (_turns.Count == 0)
+        {
+            // Without a lease, another mount may have truncated the file.
+            _sizeBytes = inode.Cached.TryGetLeased(out FileAttributes file) ? file.SizeBytes : 0;
+            _lacksConditions = false;
+        }
+        bool appends = bundle.Pieces[0].Appends;
+        Turn turn = new(appends ? 0 : bundle.End, appends);
+        _turns.Add(turn);
+        return turn;
+    }
+
+    public void End(Turn turn, Errno error)
+    {
+        _turns.Remove(turn);
+        if (error == Errno.Ok)
+        {
+            _sizeBytes = Math.Max(_sizeBytes, turn.End);
+        }
+        else if (Extends(turn) && (_gap is not { } gap || gap.Turn.Follows(turn)))
+        {
+            _gap = (turn, error);
+        }
+        Wake();
+    }
+
+    /// <summary>A program has learned that a write has failed, so what it writes next is its own choice.</summary>
+    public void ForgetFailure() => _gap = null;
+
+    public bool MustWait(Turn turn, Need need)
+    {
+        for (int i = 0; _turns[i] != turn; i++)
+        {
+            Turn earlier = _turns[i];
+            bool suffices = need != Need.Done
+                && (!Extends(earlier) || (need == Need.Sent && earlier.IsSent && !turn.Appends && !_lacksConditions));
+            if (turn.Follows(earlier) && !suffices)
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// <returns>The error of an earlier write without which this one would leave a hole; it must not be sent.</returns>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Errno> WaitAsync(Turn turn, Need need)
+    {
+        if (MustWait(turn, need))
+        {
+            var signal = Signal.Rent();
+            turn.Waiter = (signal, need);
+            await signal.Task;
+        }
+        return _gap is { } gap && turn.Follows(gap.Turn) ? gap.Error : Errno.Ok;
+    }
+
+    /// <summary>Sends a Write, a WriteParts or an Attach in its turn.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Errno> SendAsync(Turn turn, WriteMutation write)
+    {
+        Need need = Need.Sent;
+        while (true)
+        {
+            Errno status = await WaitAsync(turn, need);
+            if (status != Errno.Ok)
+            {
+                return status;
+            }
+            write.MinSizeBytes = SizeBefore(turn);
+            ValueTask<Errno> result = leases.MutateAsync(inode, write, call: null);
+            turn.IsSent = true;
+            if (!result.IsCompleted)
+            {
+                Wake();
+            }
+            status = await result;
+            if (status == Errno.Ok)
+            {
+                _sizeBytes = Math.Max(_sizeBytes, write.Result.First.SizeBytes);
+                return status;
+            }
+            // If no earlier one has failed, this one has overtaken them, and would do so again.
+            need = turn.IsSent ? Need.Extended : Need.Sent;
+            Retract(turn);
+            if (write.MinSizeBytes == 0 || status is not (Errno.ERANGE or Errno.EINVAL))
+            {
+                return status;
+            }
+            _lacksConditions |= status == Errno.EINVAL;
+        }
+    }
+
+    private bool Extends(Turn turn) => turn.Appends || turn.End > _sizeBytes;
+
+    /// <summary>The size that the earlier operations will leave; 0 if none extends the file.</summary>
+    private ulong SizeBefore(Turn turn)
+    {
+        ulong size = 0;
+        for (int i = 0; _turns[i] != turn; i++)
+        {
+            if (turn.Follows(_turns[i]) && Extends(_turns[i]))
+            {
+                size = Math.Max(size, _turns[i].End);
+            }
+        }
+        return size;
+    }
+
+    /// <summary>Those that follow a refused operation will be refused too, so new ones wait for their resend.</summary>
+    private void Retract(Turn refused)
+    {
+        foreach (Turn turn in _turns.Skip(_turns.IndexOf(refused)))
+        {
+            if (turn == refused || turn.Follows(refused))
+            {
+                turn.IsSent = false;
+            }
+        }
+    }
+
+    /// <summary>One at a time, since a waiter that resumes may begin and end turns.</summary>
+    private void Wake()
+    {
+        while (FirstReady() is { Waiter.Signal: var signal } turn)
+        {
+            turn.Waiter = null;
+            signal.Set();
+        }
+    }
+
+    private Turn? FirstReady()
+    {
+        foreach (Turn turn in _turns)
+        {
+            if (turn.Waiter is { } waiter && !MustWait(turn, waiter.Need))
+            {
+                return turn;
+            }
+        }
+        return null;
+    }
+
+    /// <summary>An operation's place in the order.</summary>
+    /// <param name="end">The least size that it leaves; 0 if it appends.</param>
+    internal sealed class Turn(ulong end, bool appends)
+    {
+        public ulong End => end;
+
+        public bool Appends => appends;
+
+        /// <summary>It is on its way, and is expected to succeed.</summary>
+        public bool IsSent { get; set; }
+
+        public (Signal Signal, Need Need)? Waiter { get; set; }
+
+        public bool Follows(Turn earlier) => appends || (!earlier.Appends && earlier.End < end);
+    }
+}
