@@ -1,3 +1,5 @@
+using System.Text.Json;
+
 namespace BfsTests.Mounted;
 
 /// <summary>
@@ -30,6 +32,40 @@ public sealed class StoredClusterTests : ClusterTest
     [InlineData("8c01875-killed.tar.xz", false)]
     [InlineData("e3d3de78-killed.tar.xz", true)]
     public void A_drive_that_a_release_made_opens_whole(string stored, bool rebooted) => OpenWhole(stored, rebooted);
+
+    /// <summary>Each feature is in the image and in the log, and a restore of "many" is under way.</summary>
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void A_drive_with_every_feature_of_a_release_opens_whole()
+    {
+        string drive = OpenWhole("1fe59353-features.tar.xz", rebooted: true);
+        AssertSharedWorkIsWhole(drive);
+        ClusterFixture.WaitFor(() => JsonElement.Parse(Bfs("snapshot", "list", "--json")).GetProperty("restore")
+            .GetProperty("state").GetString() is not ("waiting" or "running" or "paused"));
+        Assert.Equal("1500\nan early secret\nbefore\nafter\nafter\n9\n", Cluster.Work(drive, """
+            ls many | wc -l
+            cat private/early .snapshots/{early,late}/limited/changed limited/changed
+            cmp private/late <(seq 2000)
+            for file in copied coded .snapshots/early/copied; do
+              cmp $file <(head -c 3M <(yes ${file##*/} 2>/dev/null))
+            done
+            cmp cloned <(head -c 2000000 copied; printf patched; tail -c +2000008 copied)
+            [ ! -e .snapshots/late/many ]
+            for i in {4..20}; do touch limited/$i 2>/dev/null || true; done
+            ls limited | wc -l
+            """));
+        Assert.Contains("5 MiB", Bfs("quota", "list", drive));
+        Assert.Equal(2,
+            Bfs("client", "list").Split('\n').Count(line => line.Contains("guest-", StringComparison.Ordinal)));
+    }
+
+    [Theory]
+    [InlineData("1fe59353-crashes.tar.xz", true)]
+    [InlineData("1fe59353-pk.tar.xz", false)]
+    [InlineData("1fe59353-norep.tar.xz", false)]
+    [Trait("Category", "Long")]
+    public void A_cluster_of_another_kind_that_a_release_made_opens_whole(string stored, bool rebooted) =>
+        AssertSharedWorkIsWhole(OpenWhole(stored, rebooted));
 
     [Theory]
     [InlineData("b27a0fb-clean.tar.xz")]
@@ -178,6 +214,13 @@ public sealed class StoredClusterTests : ClusterTest
             """));
     }
 
+    /// <summary>Two mounts did this under delegations, which they held when they were killed.</summary>
+    private void AssertSharedWorkIsWhole(string drive) => Cluster.Work(drive, """
+        cmp <(cat first/{1..40}) <(seq 40)
+        cmp <(cat second/{1..39} second/last) <(seq 40)
+        [ "$(getfattr --only-values -n user.colour first/1)" = blue ]
+        """);
+
     private string OpenWhole(string stored, bool rebooted)
     {
         string drive = Open(stored, rebooted);
@@ -191,7 +234,7 @@ public sealed class StoredClusterTests : ClusterTest
     {
         Unpack(stored);
         Guid thisBoot = Guid.Parse(File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim());
-        SetBoot([0, 1, 2, 3], rebooted ? Guid.NewGuid() : thisBoot);
+        SetBoot([.. Cluster.Config.Replicas.Select(replica => replica.Id.Value)], rebooted ? Guid.NewGuid() : thisBoot);
         Bfs("cluster", "start");
         return Cluster.Mount("drive", mountOptions);
     }

@@ -22,11 +22,18 @@ COMMIT-KIND.tar.xz, without programs and text logs. Run it as root. An archive t
   stranded   the same, and then it was stopped, which discards the batches that follow the image
   unrevoked  8c01875: members/ holds a revocation that a power failure has undone
 
+From 1fe59353 on, these are killed with delegations, recalls and Changes in their logs:
+
+  features   snapshots, a running restore, quotas, copies and coded chunks, encryption, and guests in the registry
+  crashes    a crash-only cluster
+  pk         BFT-PK
+  norep      NO-REP
+
 BFS_BUILT names a directory in which that commit is built already.
 CUT
 }
 
-release() { "$runtime" "$built/BfsClient/bin/Release/net10.0/bfs.dll" "$@" >/dev/null; }
+release() { "$runtime" "$program" "$@" >/dev/null; }
 
 # attach OPTION...: with -o sync every operation is a batch of its own.
 attach() { release mount "$drive" -o sync "$@"; }
@@ -57,9 +64,12 @@ fill() {
 
 # kill_replicas: monitors, key holders and replicas have their directory among their arguments. It must be quick, as
 # idle replicas save an image.
-kill_replicas() {
+kill_replicas() { kill_naming "$BFS_HOME/replica-"; }
+
+# kill_naming PATH: the processes that have this path of the scratch directory among their arguments.
+kill_naming() {
   local all
-  mapfile -t all < <(grep -l -s -a -F -f <(say "$BFS_HOME/replica-") /proc/[0-9]*/cmdline | cut -d/ -f3)
+  mapfile -t all < <(grep -l -s -a -F -f <(say "$1") /proc/[0-9]*/cmdline | cut -d/ -f3)
   [ ${#all[@]} = 0 ] || kill -9 "${all[@]}" 2>/dev/null || true
   sleep 1
 }
@@ -99,7 +109,7 @@ diverge() {
   release unmount --lazy "$drive"
   release cluster start 2>/dev/null || true
   sleep 10
-  status=$("$runtime" "$built/BfsClient/bin/Release/net10.0/bfs.dll" status || true)
+  status=$("$runtime" "$program" status || true)
   [ "$(grep -c diverged <<<"$status")" -ge 3 ] || die "the replicas saved an image too soon to diverge; try again
 $status"
 }
@@ -125,6 +135,85 @@ make_unrevoked() {
   make_clean
 }
 
+# begin_log: mounts with delegations. The replicas are not idle from now on, so they save no image.
+begin_log() {
+  release unmount "$drive"
+  release mount "$drive" -o xattr
+  while touch "$drive/empty" 2>/dev/null && [ ! -e "$scratch/end" ]; do sleep 0.5; done &
+}
+
+# share MOUNT_OPTION...: the first mount holds the whole drive, a second one recalls it, and then each holds a part.
+share() {
+  mkdir "$drive/first" "$drive/second"
+  for i in {1..20}; do echo "$i" >"$drive/first/$i"; done
+  setfattr -n user.colour -v blue "$drive/first/1"
+  release mount "$second" "$@"
+  cat "$second"/first/* >/dev/null
+  for i in {1..20}; do echo "$i" >"$second/second/$i"; done
+  sleep 3
+  for i in {21..40}; do echo "$i" | tee "$drive/first/$i" >"$second/second/$i"; done
+  flock "$second/first/40" mv "$second/second/40" "$second/second/last"
+  sync "$drive/first" "$second/second"
+}
+
+# kill_all: the mounts too, which would wait for the replicas.
+kill_all() {
+  kill_replicas
+  touch "$scratch/end"
+  kill_naming "$scratch/"
+  umount -l "$drive" "$second" 2>/dev/null || true
+  wait
+  rm "$scratch/end"
+}
+
+make_crashes() { begin_log; share; kill_all; }
+
+make_pk() { make_crashes; }
+
+make_norep() { make_crashes; }
+
+# large NAME: three chunks, which compress well.
+large() { head -c 3M <(yes "$1") | dd of="$drive/$1" bs=1M iflag=fullblock conv=fsync status=none; }
+
+# Each feature is in the image, and is used again in the log.
+make_features() {
+  local invitation restored
+  release unmount "$drive"
+  release mount "$drive"
+  mkdir "$drive"/{limited,private,many}
+  release quota set "$drive/limited" --files 10
+  release encryption enable "$drive/private"
+  echo "an early secret" >"$drive/private/early"
+  large copied
+  touch "$drive"/many/{1..1500}
+  echo before >"$drive/limited/changed"
+  release snapshot create early
+  rm -r "$drive/many"
+  echo after >"$drive/limited/changed"
+  invitation=$("$runtime" "$program" client invite --name guest --uses 3 | grep -o 'bfs-invitation-[^ ]*')
+  release join --cluster "$scratch/early" "$invitation"
+  release unmount "$drive"
+  attach
+  pass_checkpoint
+
+  begin_log
+  release cluster set data coded
+  large coded
+  cp "$drive/copied" "$drive/cloned"
+  printf patched | dd of="$drive/cloned" bs=1 seek=2000000 conv=notrunc status=none
+  seq 2000 >"$drive/private/late"
+  release quota set "$drive" --user 1000 --space 5M
+  touch "$drive"/limited/{1..3}
+  release join --cluster "$scratch/late" "$invitation"
+  share --cluster "$scratch/late"
+  release snapshot create late
+  release snapshot restore early many 2>/dev/null &
+  until [ -d "$drive/many" ]; do sleep 0.05; done
+  kill_all
+  restored=$("$runtime" "$program" rescue --output - "$BFS_HOME/replica-"{0..3} | tar -t | grep -c many/)
+  [ "$restored" -le 1500 ] || die "the restore ended too soon; try again"
+}
+
 pack() {
   tar -C "$BFS_HOME" --sort=name --sparse --hole-detection=raw --numeric-owner -cf "$scratch/archive.tar" \
     --exclude={'*.log','*.pid','*.lock','*.mount','*.sock',monitor,'program*',run} .
@@ -133,8 +222,8 @@ pack() {
 }
 
 clean_up() {
-  umount -l "$drive" 2>/dev/null || true
-  kill_replicas
+  umount -l "$drive" "$second" 2>/dev/null || true
+  kill_naming "$scratch/"
   rm -rf -- "$scratch"
 }
 
@@ -150,20 +239,28 @@ done
 require_sdk
 scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-stored-XXXXXX")")
 export BFS_HOME=$scratch/home
-drive=$scratch/drive built=${BFS_BUILT:-$scratch/built}
+drive=$scratch/drive second=$scratch/second built=${BFS_BUILT:-$scratch/built}
 trap clean_up EXIT
 trap 'exit 130' INT TERM
-mkdir "$drive"
+mkdir "$drive" "$second"
 if [ -z "${BFS_BUILT:-}" ]; then
   unpack_release "$commit" "$built"
   (cd "$built" && run_sdk build scripts/run.slnf -c Release -v quiet)
 fi
-runtime=$(release_dotnet)
+program=$(echo "$built"/BfsClient/bin/Release/net*/bfs.dll)
+runtime=dotnet
+[[ $program != */net10.0/* ]] || runtime=$(release_dotnet)
 
 for kind in "$@"; do
   say "making $commit-$kind.tar.xz ..."
   rm -rf -- "$BFS_HOME"
-  release cluster init --size 64M
+  case $kind in
+    features) release cluster init --size 256M ;;
+    crashes) release cluster init --size 256M --tolerate crashes ;;
+    pk) release cluster init --size 256M --bft-pk ;;
+    norep) release cluster init --size 256M --no-rep ;;
+    *) release cluster init --size 64M ;;
+  esac
   set_watchdog 0
   release cluster start
   attach
