@@ -14,6 +14,7 @@ Installs Wine and publishes bfs.exe, which joins four local replicas and mounts 
 copies a tree to the drive and back, a .NET program saves files as editors do, and meanwhile the primary is killed. A
 Linux mount of the same drive must then have the same files, and "bfs top" and "bfs sessions" must show the work. Each
 new file is asked for the parts of its security descriptor, and "bfs mount" must leave none of its caller's pipes open.
+A second bfs.exe mounts R:, and the three mounts must respect each other's locks, the two of Windows also share modes.
 What is not real is Dokan's driver: tests/dokan takes its place.
 
   --client DIR the folder with bfs.exe (default: a new one, of the present source)
@@ -79,6 +80,7 @@ make_prefixes() {
 finish() {
   local prefix
   bfs_exe unmount B: --lazy >/dev/null 2>&1 || true
+  bfs_exe unmount R: --lazy >/dev/null 2>&1 || true
   fusermount3 -u -z "$scratch/b" 2>/dev/null || umount -l "$scratch/b" 2>/dev/null || true
   for prefix in mounts uses; do
     WINEPREFIX=$scratch/$prefix wineserver -k 2>/dev/null || true
@@ -112,6 +114,7 @@ fi
 dokan=$BFS_ROOT/tests/dokan
 x86_64-w64-mingw32-gcc-win32 -O2 -shared -static -o "$scratch/dokan2.dll" "$dokan/dokan2.c" -lws2_32 -lpthread
 x86_64-w64-mingw32-gcc-win32 -O2 -o "$scratch/capture.exe" "$dokan/capture.c"
+gcc -O2 -o "$scratch/locks" "$dokan/locks.c"
 # shellcheck disable=SC2046
 gcc -O2 -o "$scratch/bridge" "$dokan/bridge.c" $(pkg-config --cflags --libs fuse3)
 dotnet publish "$dokan/editor" -c Release -r win-x64 --self-contained --artifacts-path "$scratch/build" -o "$scratch/editor" \
@@ -164,6 +167,11 @@ shows '"name":"write",[^}]*"totalCalls":[1-9]' top --json
 shows ' write .* [1-9][0-9]* ' top 'b:\files'
 cat "$scratch/shown"
 shows '"name":"windows","mounted":true,[^}]*"mountPoint":"B:' sessions --json
+
+step "bfs.exe mount R:; B:, R: and Linux contend for share modes and locks"
+port=$((port + 1)) shows '^mounted R:' mount R:
+"$scratch/locks" "$port" $((port + 1)) "$drive" || fail "locks or share modes are not the cluster's"
+bfs_exe unmount R: || fail "R: cannot be unmounted"
 
 step "bfs.exe unmount B:"
 bfs_exe unmount B: || fail "B: cannot be unmounted"

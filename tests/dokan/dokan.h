@@ -14,6 +14,7 @@ enum {
   ACCESS_DENIED = (Status)0xC0000022,
   NAME_COLLISION = (Status)0xC0000035,
   SHARING_VIOLATION = (Status)0xC0000043,
+  LOCK_NOT_GRANTED = (Status)0xC0000055,
   DELETE_PENDING = (Status)0xC0000056,
   CANNOT_DELETE = (Status)0xC0000121,
   IO_DEVICE_ERROR = (Status)0xC0000185,
@@ -25,6 +26,21 @@ typedef struct { /* DOKAN_FILE_INFO */
   uint32_t process;
   uint8_t isDirectory, deletePending, pagingIo, synchronousIo, noCache, writeToEnd;
 } Info;
+
+enum { FAIL_IMMEDIATELY = 1, EXCLUSIVE_LOCK = 2 }; /* the flags of a lock's request */
+
+typedef struct { /* the start of EVENT_CONTEXT */
+  uint32_t length, mount, serial, process;
+  uint8_t major, minor;
+  uint32_t flags;
+} DriverRequest;
+
+typedef struct { /* the start of DOKAN_IO_EVENT, to which Info.internal points */
+  void *instance, *open, *result;
+  uint32_t resultBytes, isPooled;
+  Info info;
+  DriverRequest *request;
+} Event;
 
 typedef struct { /* DOKAN_OPTIONS, without the security descriptor at its end */
   uint16_t version;

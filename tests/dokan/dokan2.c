@@ -503,6 +503,21 @@ API Status DrvFlush(Handle *h) {
   return s;
 }
 
+/* Without USER_MODE_LOCKS the driver keeps locks to itself. The library drops the flags, and the reason of a failure. */
+API Status DrvLock(Handle *h, int64_t offset, int64_t length, uint32_t flags) {
+  enum { USER_MODE_LOCKS = 1 << 8 };
+  if (!(drive->options->options & USER_MODE_LOCKS)) return SUCCESS;
+  Event event = { .info = h->info, .request = &(DriverRequest){ .flags = flags } };
+  event.info.internal = (uintptr_t)&event;
+  CALL(h, drive->call->lock(h->file->name, offset, length, &event.info))
+  return s == SUCCESS || s == NOT_IMPLEMENTED ? s : LOCK_NOT_GRANTED;
+}
+
+API Status DrvUnlock(Handle *h, int64_t offset, int64_t length) {
+  CALL(h, drive->call->unlock(h->file->name, offset, length, &h->info))
+  return s == NOT_IMPLEMENTED ? s : SUCCESS;
+}
+
 API Status DrvDetails(Handle *h, Details *details) {
   CALL(h, drive->call->details(h->file->name, details, &h->info))
   if (s == SUCCESS && !details->basic.attributes) complain("a file without attributes");

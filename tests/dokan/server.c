@@ -1,4 +1,4 @@
-/* Serves the driver's side to one connection on loopback, for bridge.c. */
+/* Serves the driver's side on loopback, for bridge.c and locks.c. */
 #ifdef _WIN32
 #define closesocket closesocket
 #else
@@ -27,7 +27,7 @@ static Reply handle(const Request *q, Char *name, char *body) {
   int32_t count = 0;
   switch (q->call) {
   case ASK_CREATE:
-    r.status = DrvCreate(name, q->access, q->attributes, 7, q->disposition, q->options, &h, &count);
+    r.status = DrvCreate(name, q->access, q->attributes, 7 & ~q->denies, q->disposition, q->options, &h, &count);
     r.value = (uintptr_t)h;
     break;
   case ASK_CLOSE: DrvClose(h); break;
@@ -52,12 +52,31 @@ static Reply handle(const Request *q, Char *name, char *body) {
     break;
   case ASK_DELETE: r.status = DrvSetDelete(h, 1); break;
   case ASK_MOVE: r.status = DrvMove(h, name, q->options); break;
+  case ASK_LOCK: r.status = DrvLock(h, q->offset, q->length, q->options); break;
+  case ASK_UNLOCK: r.status = DrvUnlock(h, q->offset, q->length); break;
   case ASK_SPACE:
     r.status = DrvSpace((uint64_t *)body, (uint64_t *)body + 1, (uint64_t *)body + 2);
     r.bytes = 24;
     break;
   }
   return r;
+}
+
+static void *converse(void *connection) {
+  SOCKET s = (SOCKET)(uintptr_t)connection;
+  char *body = malloc(MAX_BODY);
+  Char *name = malloc(MAX_NAME * sizeof(Char));
+  Request q;
+  while (transfer(s, &q, sizeof q, 0) && q.name < MAX_NAME && q.bytes <= MAX_BODY && q.length <= MAX_BODY &&
+         transfer(s, name, q.name * sizeof(Char), 0) && transfer(s, body, q.bytes, 0)) {
+    name[q.name] = 0;
+    Reply r = handle(&q, name, body);
+    if (!transfer(s, &r, sizeof r, 1) || !transfer(s, body, r.bytes, 1)) break;
+  }
+  closesocket(s);
+  free(body);
+  free(name);
+  return 0;
 }
 
 static void *serving(void *port) {
@@ -70,19 +89,13 @@ static void *serving(void *port) {
   int yes = 1;
   setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, (void *)&yes, sizeof yes);
   if (bind(listener, (void *)&at, sizeof at) || listen(listener, 1)) complain("the port for the bridge is taken");
-  SOCKET s = accept(listener, 0, 0);
-  closesocket(listener);
-  setsockopt(s, IPPROTO_TCP, 1 /* TCP_NODELAY */, (void *)&yes, sizeof yes);
-  char *body = malloc(MAX_BODY);
-  Char *name = malloc(MAX_NAME * sizeof(Char));
-  Request q;
-  while (transfer(s, &q, sizeof q, 0) && q.name < MAX_NAME && q.bytes <= MAX_BODY && q.length <= MAX_BODY &&
-         transfer(s, name, q.name * sizeof(Char), 0) && transfer(s, body, q.bytes, 0)) {
-    name[q.name] = 0;
-    Reply r = handle(&q, name, body);
-    if (!transfer(s, &r, sizeof r, 1) || !transfer(s, body, r.bytes, 1)) break;
+  for (SOCKET s; (s = accept(listener, 0, 0)) != (SOCKET)-1;) {
+    pthread_t thread;
+    setsockopt(s, IPPROTO_TCP, 1 /* TCP_NODELAY */, (void *)&yes, sizeof yes);
+    pthread_create(&thread, 0, converse, (void *)(uintptr_t)s);
+    pthread_detach(thread);
   }
-  closesocket(s);
+  closesocket(listener);
   return 0;
 }
 

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Windows;
 using BfsCore;
 using BfsCore.Hosting.Sessions;
 
@@ -16,10 +17,15 @@ internal sealed record SessionList(int Replicas, int Answers, bool IsAuthenticat
                 c.DelegatedChanges, c.Recalls, c.Locks, c.Orphans))],
             [.. sessions.Locks.Select(held => new LockRow(held.Client.Value, NameOf(held.Client), held.Path, held.Inode,
                 held.IsFlock ? "flock" : "fcntl", held.IsExclusive ? "exclusive" : "shared", held.First,
-                held.Last >= long.MaxValue ? null : held.Last))]);
+                held.Last >= long.MaxValue ? null : held.Last)).Select(DescribeShareMode)]);
 
         string NameOf(ClientId client) => config.FindClient(client)?.Name ?? "";
     }
+
+    /// <summary>The locks that stand for a Windows handle's share mode are shown by their meaning.</summary>
+    private static LockRow DescribeShareMode(LockRow row) =>
+        row.Type == "flock" && ShareMode.ActionAt(row.FirstByte) is { } action
+            ? row with { Type = action, Mode = row.Mode == "shared" ? "denies" : "open for", FirstByte = 0 } : row;
 }
 
 /// <param name="RemovedOpenFiles">Its orphans.</param>

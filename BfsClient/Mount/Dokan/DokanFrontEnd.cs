@@ -71,6 +71,8 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         var files = new WindowsFileSystem(operations, user, () => loop.Now.MonotonicMicros, root)
         {
             Lost = (name, error) => warn($"{name}: what was done last did not reach the replicas: {error}"),
+            // The library has one thread per processor, within these bounds.
+            MaxLockWaiters = Math.Clamp(Environment.ProcessorCount, 2, 16) - 1,
         };
         string label = options.Mount.Source[..Math.Min(options.Mount.Source.Length, MaxLabel)];
         // Programs take files with the same serial number and index for one.
@@ -179,7 +181,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
                 // The library fetches requests with one thread per processor, and each waits for the replicas in turn.
                 // Requests that stay in the driver meanwhile cannot extend their timeout, so it is the longest; with
                 // batching, the first free thread fetches all of them and starts a thread for each.
-                o.Options = DokanOptions.MountManager | DokanOptions.AllowIpcBatching
+                o.Options = DokanOptions.MountManager | DokanOptions.AllowIpcBatching | DokanOptions.UserModeLock
                     | (isReadOnly ? DokanOptions.WriteProtection : 0);
                 o.TimeOut = TimeSpan.FromMilliseconds(DokanOperations.TimeoutMillis);
             }).Build(calls);

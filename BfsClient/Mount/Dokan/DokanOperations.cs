@@ -75,7 +75,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
             | (options.HasFlag(FileOptions.WriteThrough) ? CreateOptions.WriteThrough : 0)
             | (options.HasFlag(FileOptions.DeleteOnClose) ? CreateOptions.DeleteOnClose : 0);
         Opening opening = Ask(mode == FileMode.Open ? CallKind.Open : CallKind.Create, info,
-            () => files.OpenAsync(path, rights, mode, attributes, how), static opened => (opened.Status, 0));
+            () => files.OpenAsync(path, rights, mode, attributes, how, share), static opened => (opened.Status, 0));
         if (opening.File is null)
         {
             return StatusOf(opening.Status);
@@ -190,13 +190,15 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     public Status SetAllocationSize(ReadOnlyNativeMemory<char> fileNamePtr, long length, ref DokanFileInfo info) =>
         Ask(CallKind.SetAttr, info, file => files.SetAllocationAsync(file, length));
 
-    /// <summary>By default the driver manages byte-range locks.</summary>
-    public Status LockFile(ReadOnlyNativeMemory<char> fileNamePtr, long offset, long length, ref DokanFileInfo info) =>
-        Status.NotImplemented;
+    public Status LockFile(ReadOnlyNativeMemory<char> fileNamePtr, long offset, long length, ref DokanFileInfo info)
+    {
+        LockOptions options = RawArguments.LockOptions;
+        return Ask(CallKind.Lock, info, file => files.LockAsync(file, (ulong)offset, (ulong)length, options));
+    }
 
     public Status UnlockFile(ReadOnlyNativeMemory<char> fileNamePtr, long offset, long length,
         ref DokanFileInfo info) =>
-        Status.NotImplemented;
+        Ask(CallKind.Lock, info, file => files.UnlockAsync(file, (ulong)offset, (ulong)length));
 
     public Status GetDiskFreeSpace(out long freeBytesAvailable, out long totalNumberOfBytes,
         out long totalNumberOfFreeBytes, ref DokanFileInfo info)

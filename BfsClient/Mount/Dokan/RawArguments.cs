@@ -6,7 +6,7 @@ using DokanNet;
 namespace BfsClient.Mount.Dokan;
 
 /// <summary>
-/// Arguments that Dokan's library passes and DokanNet drops. Two entries of the library's table of callbacks
+/// Arguments that DokanNet or Dokan's library drops. Three entries of the library's table of callbacks
 /// (DOKAN_OPERATIONS) are replaced by ones that record them for the calling thread and then call DokanNet's.
 /// </summary>
 internal sealed unsafe class RawArguments
@@ -17,6 +17,10 @@ internal sealed unsafe class RawArguments
 
     private const int CreateEntry = 0;
     private const int SetTimesEntry = 10;
+    private const int LockEntry = 16;
+
+    /// <summary>Offsets in DOKAN_FILE_INFO, DOKAN_IO_EVENT and EVENT_CONTEXT of Dokany 2.0.6 to 2.3.1.</summary>
+    private const int EventInInfo = 8, InfoInEvent = 32, RequestInEvent = 80, FlagsInRequest = 20;
 
     [ThreadStatic]
     private static CreateOptions s_options;
@@ -24,9 +28,13 @@ internal sealed unsafe class RawArguments
     [ThreadStatic]
     private static long s_writeTime;
 
+    [ThreadStatic]
+    private static LockOptions s_lockOptions;
+
     // The library calls these for as long as the drive is mounted.
     private readonly CreateCall _create;
     private readonly SetTimesCall _setTimes;
+    private readonly LockCall _lock;
 
     public RawArguments(DokanInstance instance)
     {
@@ -49,6 +57,13 @@ internal sealed unsafe class RawArguments
             return ((delegate* unmanaged<nint, long*, long*, long*, nint, uint>)setTimes)(name, times, times + 1,
                 times + 2, info);
         };
+        nint lockFile = table[LockEntry];
+        _lock = (name, offset, length, info) =>
+        {
+            s_lockOptions = OptionsOfLock((byte*)info);
+            return ((delegate* unmanaged<nint, long, long, nint, uint>)lockFile)(name, offset, length, info);
+        };
+        table[LockEntry] = Marshal.GetFunctionPointerForDelegate(_lock);
         table[CreateEntry] = Marshal.GetFunctionPointerForDelegate(_create);
         table[SetTimesEntry] = Marshal.GetFunctionPointerForDelegate(_setTimes);
 
@@ -60,10 +75,27 @@ internal sealed unsafe class RawArguments
 
     private delegate uint SetTimesCall(nint name, long* created, long* accessed, long* written, nint info);
 
+    private delegate uint LockCall(nint name, long offset, long length, nint info);
+
+    /// <summary>Of the LockFile that this thread serves.</summary>
+    public static LockOptions LockOptions => s_lockOptions;
+
     /// <summary>Of the CreateFile that this thread serves.</summary>
     public static CreateOptions Options => s_options;
 
     /// <summary>What the SetFileTime that this thread serves says about later writes, if anything.</summary>
     public static bool? KeepsWriteTime =>
         s_writeTime switch { StopUpdating => true, ResumeUpdating => false, _ => null };
+
+    /// <summary>
+    /// The library of Dokany 2 does not pass on whether a lock is shared or may wait. But its DOKAN_FILE_INFO is a
+    /// part of its event, which points to the driver's request. With another layout, locks are those of LockFile.
+    /// </summary>
+    private static LockOptions OptionsOfLock(byte* info)
+    {
+        const LockOptions all = LockOptions.Exclusive | LockOptions.FailImmediately;
+        byte* ioEvent = *(byte**)(info + EventInInfo);
+        return ioEvent + InfoInEvent == info
+            ? *(LockOptions*)(*(byte**)(ioEvent + RequestInEvent) + FlagsInRequest) & all : all;
+    }
 }

@@ -268,5 +268,16 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// <summary>A lock that conflicts with the wanted one; null if there is none.</summary>
     public ValueTask<Outcome<FileLock?>> FindLockAsync(OpenFile file, FileLock wanted) => locks.FindAsync(file, wanted);
 
+    /// <inheritdoc cref="LockManager.ReplaceAsync"/>
+    public ValueTask<Errno> ReplaceLocksAsync(OpenFile file, ulong owner, IReadOnlyList<FileLock> wanted) =>
+        locks.ReplaceAsync(file, owner, wanted);
+
+    /// <inheritdoc cref="LockManager.ListOthersAsync"/>
+    public ValueTask<Outcome<List<FileLock>>> ListOtherLocksAsync(in Caller caller, FileHandle file) =>
+        locks.ListOthersAsync(credentials.Of(caller), file);
+
+    /// <inheritdoc cref="LockManager.AwaitUnlockAsync"/>
+    public ValueTask AwaitUnlockAsync(OpenFile file, int attempts) => locks.AwaitUnlockAsync(file, attempts);
+
     public ValueTask BeforeUnlockAsync(OpenFile file, ulong owner) => locks.BeforeUnlockAsync(file, owner);
 }

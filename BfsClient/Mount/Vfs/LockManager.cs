@@ -7,14 +7,20 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// The locks of fcntl(2) and flock(2). It arbitrates between programs on this machine; <see cref="LockLeases"/> has the
-/// replicas arbitrate between machines.
+/// The locks of fcntl(2), flock(2) and Windows. It arbitrates between Linux's programs on this machine;
+/// <see cref="LockLeases"/> has the replicas arbitrate between machines.
 /// </summary>
 internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases leases, LockRenewer renewer,
     WriteBuffer writes, FrontEndEvents frontEnd, LossLog log, BackgroundWork work, Action<TimeSpan, Action> after)
 {
-    private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
-    private static readonly TimeSpan s_maxBackoff = TimeSpan.FromMilliseconds(100);
+    private const int MaxBackoffDoublings = 7;
+    private const int MaxUncontended = 16_384;
+
+    /// <summary>
+    /// Files that no other mount can have locked, with the epoch of the delegation for which that holds. Windows locks
+    /// a file at every open, so this outlasts the close.
+    /// </summary>
+    private readonly Dictionary<FileHandle, long> _uncontended = [];
 
     /// <inheritdoc cref="FileOperations.SetLockAsync"/>
     public async ValueTask<Errno> SetAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
@@ -24,11 +30,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
             return Errno.EINTR;
         }
         OpenInode inode = file.Inode;
-        // No other mount can have locked a file that was created under the current delegation.
-        LockedFile locked = inode.Locked ?? inode.BeginLocking(
-            isDelegated: inode.CreatedInEpoch is { } epoch && leases.DelegationEpoch(inode.Handle) == epoch,
-            inode.Cached.Last.CtimeNanos);
-        locked.User = file;
+        LockedFile locked = BeginLocking(file);
         // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
         call?.EndsWithSignal = waits && !locked.Locks.IsWeakenedBy(wanted);
         if (wanted.Kind == LockKind.None)
@@ -37,7 +39,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         }
         await AwaitReleasesAsync(file);
         locked.NoteOwner(file, wanted.Owner);
-        for (TimeSpan backoff = s_minBackoff; ; backoff = backoff < s_maxBackoff ? 2 * backoff : backoff)
+        for (int attempts = 0; ; attempts++)
         {
             Errno status = await TryLockAsync(inode, wanted, call);
             if (status == Errno.ENOLCK)
@@ -66,8 +68,68 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
             {
                 return Errno.EINTR;
             }
-            await locked.WaitForReleaseAsync(backoff, after);
+            await AwaitUnlockAsync(file, attempts);
         }
+    }
+
+    /// <summary>Waits for an unlock on this mount, or 1 to 128 ms: other mounts do not announce theirs.</summary>
+    /// <param name="attempts">How often the caller has waited for this lock before.</param>
+    public ValueTask AwaitUnlockAsync(OpenFile file, int attempts) => BeginLocking(file)
+        .WaitForReleaseAsync(TimeSpan.FromMilliseconds(1 << Math.Min(attempts, MaxBackoffDoublings)), after);
+
+    /// <summary>
+    /// Replaces an owner's locks by a superset or a subset of them, for a front end that arbitrates between its own
+    /// programs. The locks end with the open file at the latest.
+    /// </summary>
+    /// <returns>EAGAIN if another mount's conflict; ELOCKLOST if this mount's locks on the file are lost.</returns>
+    public async ValueTask<Errno> ReplaceAsync(OpenFile file, ulong owner, IReadOnlyList<FileLock> wanted)
+    {
+        OpenInode inode = file.Inode;
+        LockedFile locked = BeginLocking(file);
+        locked.NoteOwner(file, owner);
+        await locked.Requests.EnterAsync();
+        ProgramLocks next =
+            new([.. locked.Locks.Held.Where(l => l.Owner != owner).Concat(wanted).OrderBy(l => l.First)]);
+        int added = next.Held.Count - locked.Locks.Held.Count;
+        Errno status = Errno.Ok;
+        try
+        {
+            if (added != 0)
+            {
+                status = await (added > 0 ? AcquireAsync(inode, next, weakens: false, call: null)
+                    : ReduceAsync(inode, next));
+            }
+            NoteIfUncontended(inode);
+        }
+        finally
+        {
+            EndRequest(inode);
+        }
+        if (added <= 0)
+        {
+            locked.WakeWaiters();
+        }
+        return status;
+    }
+
+    /// <summary>The locks that other mounts hold on a file.</summary>
+    public async ValueTask<Outcome<List<FileLock>>> ListOthersAsync(Credentials cred, FileHandle file)
+    {
+        List<FileLock> found = [];
+        if (file.IsOfSnapshot() || IsUncontended(file))
+        {
+            return found;
+        }
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.GetLocks, cred, file);
+        byte[] body = new byte[BfsCore.Limits.MaxResultBytes];
+        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, call: null);
+        for (WireReader locks = new(body.AsSpan(0, result.BodyBytes)); locks.Remaining >= FileLimits.LockBytes;)
+        {
+            // Process numbers mean nothing on other machines.
+            found.Add(new FileLock((LockKind)locks.U8(), locks.U8() != 0, Owner: 0, locks.U64(), locks.U64()));
+        }
+        return result.Status is Errno.Ok or Errno.ENOSYS ? found : result.Status;
     }
 
     /// <inheritdoc cref="FileOperations.FindLockAsync"/>
@@ -83,12 +145,8 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         {
             return (FileLock?)null;
         }
-        OpBuffer buffer = rpc.Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetLocks, file.Opener, file.Handle);
-        byte[] locks = new byte[BfsCore.Limits.MaxResultBytes];
-        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), locks, call: null);
-        FileLock? found = FirstConflict(wanted, new WireReader(locks.AsSpan(0, result.BodyBytes)));
-        return result.Status is Errno.Ok or Errno.ENOSYS ? found : result.Status;
+        Outcome<List<FileLock>> others = await ListOthersAsync(file.Opener, file.Handle);
+        return others.Failed ? others.Error : FirstConflict(wanted, others.Value);
     }
 
     /// <summary>
@@ -142,18 +200,42 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         locked.WakeWaiters();
     }
 
-    private static FileLock? FirstConflict(in FileLock wanted, WireReader locks)
+    private static FileLock? FirstConflict(in FileLock wanted, List<FileLock> others)
     {
-        while (locks.Remaining >= FileLimits.LockBytes)
+        foreach (FileLock other in others)
         {
-            // Process numbers mean nothing on other machines.
-            var other = new FileLock((LockKind)locks.U8(), locks.U8() != 0, Owner: 0, locks.U64(), locks.U64());
             if (wanted.ConflictsWith(other))
             {
                 return other;
             }
         }
         return null;
+    }
+
+    private LockedFile BeginLocking(OpenFile file)
+    {
+        OpenInode inode = file.Inode;
+        // No other mount can have locked a file that was created under the current delegation.
+        LockedFile locked = inode.Locked ?? inode.BeginLocking(isDelegated: IsUncontended(inode.Handle)
+            || (inode.CreatedInEpoch is { } epoch && leases.DelegationEpoch(inode.Handle) == epoch),
+            inode.Cached.Last.CtimeNanos);
+        locked.User = file;
+        return locked;
+    }
+
+    private bool IsUncontended(FileHandle file) =>
+        _uncontended.TryGetValue(file, out long epoch) && leases.DelegationEpoch(file) == epoch;
+
+    private void NoteIfUncontended(OpenInode inode)
+    {
+        if (inode.Locked!.IsDelegated && leases.DelegationEpoch(inode.Handle) is { } epoch)
+        {
+            if (_uncontended.Count == MaxUncontended)
+            {
+                _uncontended.Clear();
+            }
+            _uncontended[inode.Handle] = epoch;
+        }
     }
 
     /// <summary>close(2) returns before the file's release arrives, which frees its locks.</summary>
@@ -202,7 +284,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
                 _ when call is { Interrupted: true } => Errno.EINTR,
                 { IsLost: true } => Errno.ELOCKLOST,
                 _ when locked.Locks.FindConflict(wanted) is not null => Errno.EAGAIN,
-                _ => await AcquireAsync(inode, wanted, call),
+                _ => await AcquireAsync(inode, locked.Locks.With(wanted), locked.Locks.IsWeakenedBy(wanted), call),
             };
         }
         finally
@@ -216,11 +298,10 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         return status;
     }
 
-    private async ValueTask<Errno> AcquireAsync(OpenInode inode, FileLock wanted, CallToken? call)
+    private async ValueTask<Errno> AcquireAsync(OpenInode inode, ProgramLocks next, bool weakens, CallToken? call)
     {
         LockedFile locked = inode.Locked!;
         ProgramLocks before = locked.Locks;
-        bool weakens = before.IsWeakenedBy(wanted);
         if (locked.DirtyPagesCtimeNanos != 0 && !leases.AreLocal(inode))
         {
             // A new lock would make the dirty pages' token valid again, whoever has locked the file in between.
@@ -230,7 +311,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         {
             await writes.FlushAsync(inode);
         }
-        Errno status = await leases.AcquireAsync(inode, before.With(wanted));
+        Errno status = await leases.AcquireAsync(inode, next);
         if (status != Errno.Ok)
         {
             return status;

@@ -21,6 +21,8 @@ internal sealed partial class WindowsFileSystem
         bool isPaging = false) => file.Data switch
         {
             _ when offset < 0 => NtStatus.InvalidParameter,
+            _ when !isPaging && _locks.Forbid(file, (ulong)offset, destination.Length, writes: false) =>
+                NtStatus.FileLockConflict,
             not null => await ReadAsync(file.Data, offset, destination),
             _ when isPaging => await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination)),
             _ => NtStatus.AccessDenied,
@@ -33,11 +35,19 @@ internal sealed partial class WindowsFileSystem
         bool isPaging) => file.Data switch
         {
             _ when offset < 0 && !toEnd => NtStatus.InvalidParameter,
+            _ when !isPaging && !toEnd && _locks.Forbid(file, (ulong)offset, data.Length, writes: true) =>
+                NtStatus.FileLockConflict,
             { IsWritable: true } => await WriteAsync(file, file.Data, offset, data, toEnd, isPaging),
             _ when isPaging =>
                 await PageAsync(file, OpenMode.Write, open => WriteAsync(file, open, offset, data, toEnd, true)),
             _ => NtStatus.AccessDenied,
         };
+
+    public ValueTask<NtStatus> LockAsync(OpenedFile file, ulong offset, ulong length, LockOptions options) =>
+        _locks.LockAsync(file, offset, length, options);
+
+    public ValueTask<NtStatus> UnlockAsync(OpenedFile file, ulong offset, ulong length) =>
+        _locks.UnlockAsync(file, offset, length);
 
     /// <summary>An fsync of a file or a directory.</summary>
     public async ValueTask<NtStatus> FlushAsync(OpenedFile file) => NtStatuses.Of(file switch

@@ -96,7 +96,8 @@ internal sealed partial class WindowsFileSystem
         (FileHandle from, string oldName, FileHandle to) =
             (file.Parent.Here.Handle, file.Place.Name, route.Here.Handle);
         bool isSame = !there.Failed && from == to && there.Value.Name == oldName;
-        NtStatus refusal = there.Failed || isSame ? NtStatus.Success : RefusalToReplace(file, there.Value, replace);
+        NtStatus refusal =
+            there.Failed || isSame ? NtStatus.Success : await RefusalToReplaceAsync(file, there.Value, replace);
         if (refusal != NtStatus.Success || (isSame && name == oldName))
         {
             return refusal;
@@ -131,7 +132,7 @@ internal sealed partial class WindowsFileSystem
         return StatusOfName(error);
     }
 
-    private NtStatus RefusalToReplace(OpenedFile file, in Place there, bool replace)
+    private async ValueTask<NtStatus> RefusalToReplaceAsync(OpenedFile file, Place there, bool replace)
     {
         if (!replace)
         {
@@ -140,7 +141,8 @@ internal sealed partial class WindowsFileSystem
         FileHandle replaced = there.Entry.Handle;
         bool isDenied = file.IsDirectory || (there.Target.Mode & ModeBits.TypeMask) == ModeBits.Directory
             || FileDetails.IsReadOnly(there.Entry)
-            || _open.Any(o => !o.IsCleanedUp && o.Place.Entry.Handle == replaced);
+            || _open.Any(o => !o.IsCleanedUp && o.Place.Entry.Handle == replaced)
+            || await _locks.IsOpenElsewhereAsync(replaced);
         return isDenied ? NtStatus.AccessDenied : NtStatus.Success;
     }
 

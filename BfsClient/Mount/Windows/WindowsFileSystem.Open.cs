@@ -17,7 +17,7 @@ internal sealed partial class WindowsFileSystem
     /// </summary>
     /// <param name="path">From the root, with backslashes.</param>
     public async ValueTask<Opening> OpenAsync(string path, AccessRights access, FileMode mode,
-        System.IO.FileAttributes attributes = 0, CreateOptions options = 0)
+        System.IO.FileAttributes attributes = 0, CreateOptions options = 0, FileShare share = ShareMode.All)
     {
         bool wantsDirectory = options.HasFlag(CreateOptions.Directory);
         bool deleteOnClose = options.HasFlag(CreateOptions.DeleteOnClose);
@@ -32,6 +32,7 @@ internal sealed partial class WindowsFileSystem
         }
         (Route route, string name) = parent.Value;
         bool isReadOnly = (attributes & System.IO.FileAttributes.ReadOnly) != 0;
+        ShareMode sharing = new(UsesOf(access, options), share);
         for (int races = 0; ; races++)
         {
             Outcome<Place> place = await _walk.FindAsync(route, name);
@@ -41,11 +42,11 @@ internal sealed partial class WindowsFileSystem
             }
             Opening opening = mode switch
             {
-                _ when !place.Failed => await OpenAsync(route, place.Value, access, mode, isReadOnly, options),
+                _ when !place.Failed => await OpenAsync(route, place.Value, access, mode, isReadOnly, options, sharing),
                 FileMode.Open or FileMode.Truncate => new Opening(NtStatus.ObjectNameNotFound),
                 _ when deleteOnClose && isReadOnly => new Opening(NtStatus.CannotDelete),
                 _ when deleteOnClose && Permissions.IsProtected(route.Here) => new Opening(NtStatus.AccessDenied),
-                _ => await MakeAsync(route, name, isReadOnly, wantsDirectory),
+                _ => await MakeAsync(route, name, isReadOnly, wantsDirectory, sharing),
             };
             // Another client has created or removed the name since the lookup.
             bool raced = place.Failed
@@ -72,6 +73,7 @@ internal sealed partial class WindowsFileSystem
         {
             error = await RemoveAsync(file);
         }
+        await _locks.ReleaseAsync(file);
         if (error != Errno.Ok)
         {
             Lost?.Invoke(file.Place.Name, error);
@@ -81,9 +83,9 @@ internal sealed partial class WindowsFileSystem
     /// <summary>Windows has dropped its last reference to the file.</summary>
     public void Close(OpenedFile file)
     {
-        if (_open.Remove(file) && file.Data is not null)
+        if (_open.Remove(file))
         {
-            _files.Release(file.Data);
+            Discard(file);
         }
     }
 
@@ -97,7 +99,41 @@ internal sealed partial class WindowsFileSystem
         _times.Clear();
     }
 
-    private async ValueTask<Opening> MakeAsync(Route parent, string name, bool isReadOnly, bool wantsDirectory)
+    private static FileShare UsesOf(AccessRights access, CreateOptions options) =>
+        ((access & AccessRights.AnyRead) != 0 ? FileShare.Read : 0)
+        | ((access & AccessRights.AnyWrite) != 0 ? FileShare.Write : 0)
+        | ((access & (AccessRights.Delete | AccessRights.GenericAll)) != 0
+            || options.HasFlag(CreateOptions.DeleteOnClose) ? FileShare.Delete : 0);
+
+    private void Discard(OpenedFile file)
+    {
+        _locks.Forget(file);
+        if (file.Data is not null)
+        {
+            _files.Release(file.Data);
+        }
+    }
+
+    /// <summary>Checks the share mode against other machines, and only then empties the file.</summary>
+    private async ValueTask<Opening> AdmitAsync(OpenedFile file, ShareMode sharing, bool existed, bool empties = false)
+    {
+        NtStatus status = (file.Place.Target.Mode & ModeBits.TypeMask) == ModeBits.Regular
+            ? await _locks.OpenAsync(file, sharing) : NtStatus.Success;
+        if (status == NtStatus.Success && empties)
+        {
+            var change = new AttributeChange(SetAttrMask.Size, 0, 0, 0, 0, 0, 0);
+            status = NtStatuses.Of((await _files.SetAttrAsync(_caller, file.File, change, file.Data)).Error);
+        }
+        if (status == NtStatus.Success)
+        {
+            return new Opening(status, file, existed);
+        }
+        Discard(file);
+        return new Opening(status);
+    }
+
+    private async ValueTask<Opening> MakeAsync(Route parent, string name, bool isReadOnly, bool wantsDirectory,
+        ShareMode sharing)
     {
         FileHandle directory = parent.Here.Handle;
         OpenFile? data = null;
@@ -125,11 +161,12 @@ internal sealed partial class WindowsFileSystem
         }
         _folded.Added(directory, name);
         Place place = await _walk.FollowAsync(parent, name, made);
-        return new Opening(NtStatus.Success, new OpenedFile { Parent = parent, Place = place, Data = data });
+        return await AdmitAsync(new OpenedFile { Parent = parent, Place = place, Data = data }, sharing,
+            existed: false);
     }
 
     private async ValueTask<Opening> OpenAsync(Route parent, Place place, AccessRights access, FileMode mode,
-        bool isReadOnly, CreateOptions options)
+        bool isReadOnly, CreateOptions options, ShareMode sharing)
     {
         bool empties = mode is FileMode.Create or FileMode.Truncate;
         bool writes = empties || (access & AccessRights.AnyWrite) != 0;
@@ -159,26 +196,27 @@ internal sealed partial class WindowsFileSystem
         }
         if (file.IsDirectory || !(reads || writes))
         {
-            return new Opening(NtStatus.Success, file, Existed: true);
+            return await AdmitAsync(file, sharing, existed: true);
         }
         OpenMode writing = reads ? OpenMode.ReadWrite : OpenMode.Write;
         OpenMode how = writes ? writing : OpenMode.Read | OpenMode.WithContent;
-        Outcome<OpenFile> data =
-            await _files.OpenAsync(_caller, place.Target.Handle, how | (empties ? OpenMode.Truncate : 0));
+        Outcome<OpenFile> data = await _files.OpenAsync(_caller, place.Target.Handle, how);
         if (data.Failed)
         {
             return new Opening(NtStatuses.Of(data.Error));
         }
-        if (empties)
+        FileShare uses = sharing.Uses | (reads ? FileShare.Read : 0) | (writes ? FileShare.Write : 0);
+        Opening opening = await AdmitAsync(new OpenedFile { Parent = parent, Place = place, Data = data.Value },
+            sharing with { Uses = uses }, existed: true, empties);
+        if (empties && opening.Status == NtStatus.Success)
         {
             _times.Discard(file.File);
+            if (isReadOnly)
+            {
+                await SetModeAsync(place.Target.Handle, place.Target.Mode & ~FileDetails.AnyWrite);
+            }
         }
-        if (empties && isReadOnly)
-        {
-            await SetModeAsync(place.Target.Handle, place.Target.Mode & ~FileDetails.AnyWrite);
-        }
-        return new Opening(NtStatus.Success, new OpenedFile { Parent = parent, Place = place, Data = data.Value },
-            Existed: true);
+        return opening;
     }
 
     private async ValueTask<NtStatus> RefusalToUseAsync(FileAttributes file, bool reads, bool writes) =>

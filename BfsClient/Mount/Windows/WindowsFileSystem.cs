@@ -16,8 +16,8 @@ internal readonly record struct Answer<T>(NtStatus Status, T Value)
 internal readonly record struct Opening(NtStatus Status, OpenedFile? File = null, bool Existed = false);
 
 /// <summary>
-/// Windows file system semantics on top of the file protocol. Share modes, byte-range locks and the timing of a pending
-/// deletion are left to the driver. For the loop's thread only.
+/// Windows file system semantics on top of the file protocol. Share modes between handles on this machine, and the
+/// timing of a pending deletion, are left to the driver. For the loop's thread only.
 /// </summary>
 internal sealed partial class WindowsFileSystem
 {
@@ -29,6 +29,7 @@ internal sealed partial class WindowsFileSystem
     private readonly PathWalk _walk;
     private readonly Permissions _permissions;
     private readonly PinnedWriteTimes _times;
+    private readonly HandleLocks _locks;
     private readonly HashSet<OpenedFile> _open = [];
 
     /// <param name="caller">The credentials of all users of this machine.</param>
@@ -42,7 +43,11 @@ internal sealed partial class WindowsFileSystem
         _walk = new PathWalk(files, caller, _folded, _root);
         _permissions = new Permissions(files, caller);
         _times = new PinnedWriteTimes(files, caller);
+        _locks = new HandleLocks(files, caller);
     }
+
+    /// <inheritdoc cref="HandleLocks.MaxWaiters"/>
+    public int MaxLockWaiters { get => _locks.MaxWaiters; init => _locks.MaxWaiters = value; }
 
     /// <summary>Reports a path and an error that can no longer be returned to a program.</summary>
     public Action<string, Errno>? Lost { get; init; }

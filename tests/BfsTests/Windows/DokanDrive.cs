@@ -80,6 +80,9 @@ internal sealed class DokanDrive : IDisposable
 
     public TestInvoker Invoker => _here.Invoker;
 
+    /// <summary>The mount of a second machine, which runs on the caller's thread.</summary>
+    public LoopMount MountElsewhere() => new(drive: _drive, client: 1, attributeMicros: 0);
+
     public void TakeSnapshot(string name) => _drive.TakeSnapshot(name);
 
     /// <summary>Runs something on the loop's thread.</summary>

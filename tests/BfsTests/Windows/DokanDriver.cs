@@ -77,6 +77,12 @@ internal static unsafe partial class DokanDriver
     [LibraryImport(Library, EntryPoint = "DrvFlush")]
     public static partial NtStatus Flush(nint handle);
 
+    [LibraryImport(Library, EntryPoint = "DrvLock")]
+    public static partial NtStatus Lock(nint handle, long offset, long length, LockOptions options);
+
+    [LibraryImport(Library, EntryPoint = "DrvUnlock")]
+    public static partial NtStatus Unlock(nint handle, long offset, long length);
+
     public static NtStatus Create(string path, uint access, Disposition disposition, out nint handle,
         uint share = ShareAll,
         uint options = 0, uint attributes = 0)

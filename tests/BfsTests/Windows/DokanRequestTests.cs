@@ -34,6 +34,36 @@ public class DokanRequestTests
     }
 
     [Fact]
+    public void Share_modes_and_the_flags_of_locks_reach_another_machine()
+    {
+        const LockOptions shared = LockOptions.FailImmediately, exclusive = shared | LockOptions.Exclusive;
+        using DokanDrive drive = new();
+        using Fuse.LoopMount mount = drive.MountElsewhere();
+        WindowsFileSystem other = new(mount.Files, Fuse.LoopMount.Root, () => mount.NowMicros);
+        Assert.Equal(NtStatus.Success,
+            Create("\\file", Read | Write, Disposition.Create, out nint handle, (uint)FileShare.Read));
+        Assert.Equal(NtStatus.SharingViolation,
+            mount.Wait(other.OpenAsync("\\file", AccessRights.WriteData, FileMode.Open)).Status);
+        OpenedFile reader = mount.Wait(other.OpenAsync("\\file", AccessRights.ReadData, FileMode.Open)).File!;
+        Assert.Equal(NtStatus.Success, mount.Wait(other.LockAsync(reader, 0, 10, shared)));
+        Assert.Equal(NtStatus.LockNotGranted, DokanDriver.Lock(handle, 5, 10, exclusive));
+        Assert.Equal(NtStatus.Success, DokanDriver.Lock(handle, 5, 10, shared));
+        Assert.Equal(NtStatus.LockNotGranted, mount.Wait(other.LockAsync(reader, 14, 1, exclusive)));
+        Assert.Equal(NtStatus.Success, Unlock(handle, 5, 10));
+        Assert.Equal(NtStatus.Success, mount.Wait(other.LockAsync(reader, 14, 1, exclusive)));
+
+        NtStatus waited = NtStatus.InternalError;
+        Thread waiter = new(() => waited = DokanDriver.Lock(handle, 0, 20, LockOptions.Exclusive));
+        int attempts = drive.Invoker.Submitted.Count;
+        waiter.Start();
+        SpinWait.SpinUntil(() => drive.Invoker.Submitted.Count > attempts + 2 || !waiter.IsAlive);
+        mount.Wait(other.CleanupAsync(reader, delete: false));
+        waiter.Join();
+        Assert.Equal(NtStatus.Success, waited);
+        Close(handle);
+    }
+
+    [Fact]
     public void A_refused_open_that_wants_to_delete_stays_refused()
     {
         using DokanDrive drive = new();
