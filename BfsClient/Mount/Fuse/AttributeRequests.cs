@@ -7,7 +7,8 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>Requests that read or set the attributes of a file, or of the drive.</summary>
 internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
-    PathResolver paths, AttributeEncoder encoder, KernelView kernel, HandleTable handles, CopyUpDetector copyUps)
+    PathResolver paths, AttributeEncoder encoder, KernelView kernel, KernelPages pages, HandleTable handles,
+    CopyUpDetector copyUps)
 {
     /// <summary>STATX_BASIC_STATS and STATX_BTIME.</summary>
     private const uint BasicAndBirth = 0xfff;
@@ -19,7 +20,7 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
         FuseGetAttrIn get = reader.Remaining >= Unsafe.SizeOf<FuseGetAttrIn>() ? reader.Take<FuseGetAttrIn>() : default;
         bool isForData = (get.Flags & FuseConstants.GetAttrHasHandle) != 0;
         if (isForData && handles.Find(get.FileHandle) is { } file
-            && files.TryGetDirtySize(file, out FileAttributes attributes))
+            && files.TryGetDirtySize(file, out FileAttributes attributes) && !pages.WouldExtend(attributes))
         {
             // With a TTL of zero, so that a later stat flushes and gets exact attributes.
             uint links = encoder.LinkCountToKeep(attributes);
@@ -42,6 +43,7 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
             requests.ReplyError(request, outcome.Error);
             return;
         }
+        await pages.BeforeReplyAsync(outcome);
         FileAttributes file = outcome.Value;
         encoder.NoteSent(file);
         requests.ReplyStruct(request, new FuseStatxOut
@@ -162,6 +164,11 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
         {
             requests.ReplyError(request, outcome.Error);
             return;
+        }
+        // During a truncation the kernel writes back no page, so an invalidation could wait for ever.
+        if ((sets & SetAttrMask.Size) == 0)
+        {
+            await pages.BeforeReplyAsync(outcome);
         }
         uint links = outcome.Value.Nlink;
         if (isForData)

@@ -5,7 +5,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 internal sealed class DataRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
-    OpenRequests opens, KernelView kernel, KernelPages pages, HandleTable handles, ReadBuffers buffers)
+    AttributeEncoder encoder, KernelView kernel, KernelPages pages, HandleTable handles, ReadBuffers buffers)
 {
     /// <summary>A stream of small appends must not hold a reader for long.</summary>
     private const int MaxReadAttempts = 64;
@@ -25,25 +25,40 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         pages.NoteOpenReturned(file);
         int head = Unsafe.SizeOf<FuseOutHeader>();
         byte[] buffer = buffers.Rent(count);
-        pages.BeginRead(file.Handle);
+        if (fillsPages)
+        {
+            pages.BeginRead(file.Handle);
+        }
         try
         {
             Memory<byte> data = buffer.AsMemory(head, count);
             Outcome<int> outcome = await (fillsPages ? ReadPagesAsync(request, file, offset, data)
-                : files.ReadAsync(file, offset, data, request));
-            if (!outcome.Failed && outcome.Value < count)
-            {
-                // The kernel takes the end of a short read for the end of the file.
-                ulong node = file.Handle.Packed;
-                kernel.SetSize(node, kernel.SizeOf(node).EndedAt(offset + (ulong)outcome.Value));
-            }
+                : ReadDirectlyAsync(request, file, offset, data));
             requests.ReplyData(request, outcome.Error, buffer, outcome.Value);
         }
         finally
         {
             buffers.Return(buffer);
-            pages.EndRead(file.Handle);
+            if (fillsPages)
+            {
+                pages.EndRead(file.Handle);
+            }
         }
+    }
+
+    /// <summary>Such a read may pass the size that fstat shows, which "tail -f" would take for a truncation.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<int>> ReadDirectlyAsync(FuseRequest request, OpenFile file, ulong offset,
+        Memory<byte> data)
+    {
+        Outcome<int> outcome = await files.ReadAsync(file, offset, data, request);
+        if (outcome is { Failed: false, Value: > 0 }
+            && offset + (ulong)outcome.Value > kernel.SizeOf(file.Handle.Packed).Min)
+        {
+            file.Inode.Cached.Revalidate();
+            encoder.InvalidateAttributes(file.Handle);
+        }
+        return outcome;
     }
 
     /// <summary>
@@ -57,13 +72,39 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         {
             KernelSize before = kernel.SizeOf(file.Handle.Packed);
             Outcome<int> outcome = await files.ReadAsync(file, offset, data, request);
-            bool isOvertaken = !outcome.Failed && outcome.Value < data.Length
-                && kernel.SizeOf(file.Handle.Packed).MayHaveGrownBeyond(offset + (ulong)outcome.Value, before);
-            if (!isOvertaken || request.Abandoned || attempt == MaxReadAttempts)
+            if (outcome.Failed || outcome.Value == data.Length)
             {
                 return outcome;
             }
+            bool isOvertaken =
+                kernel.SizeOf(file.Handle.Packed).MayHaveGrownBeyond(offset + (ulong)outcome.Value, before);
+            if (!isOvertaken || request.Abandoned || attempt == MaxReadAttempts)
+            {
+                return EndShortRead(file, offset, data.Length, outcome.Value);
+            }
         }
+    }
+
+    /// <summary>
+    /// The kernel takes the end of a short read for the end of the file, unless it has changed or invalidated the
+    /// attributes since its request, as it does for another short read (fuse_read_update_size). So a readahead whose
+    /// last page is gone fails. No program sees that: the kernel asks again for each page when it is needed.
+    /// </summary>
+    private Outcome<int> EndShortRead(OpenFile file, ulong offset, int wanted, int got)
+    {
+        KernelSize size = kernel.SizeOf(file.Handle.Packed);
+        ulong end = offset + (ulong)got;
+        if (end < size.Latest)
+        {
+            // Cached attributes would bring the former size back.
+            file.Inode.Cached.Revalidate();
+        }
+        if (wanted > options.PageBytes && wanted - got >= options.PageBytes && size.HasExceeded(end))
+        {
+            return Errno.ESTALE;
+        }
+        kernel.SetSize(file.Handle.Packed, size.EndedAt(end));
+        return got;
     }
 
     public ValueTask Write(FuseRequest request, ref FuseReader reader)
@@ -86,12 +127,12 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
             return requests.Refuse(request, Errno.EBADF);
         }
         // The kernel ends a request after a partial page that it has not cached (fuse_fill_write_pages).
-        bool mayContinue = appends && !opens.BypassesPages(file) && write.Size > 0 && write.Size < options.PageBytes
+        bool mayContinue = appends && !file.BypassesPages && write.Size > 0 && write.Size < options.PageBytes
             && (write.Offset + write.Size) % (uint)options.PageBytes == 0;
         ValueTask<Errno> written = isMapped ? files.WritePagesAsync(file, write.Offset, data, keepSetId)
             : files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue, request);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
-        bool syncs = (write.Flags & OpenFlagBits.Sync) != 0 && opens.BypassesPages(file);
+        bool syncs = (write.Flags & OpenFlagBits.Sync) != 0 && file.BypassesPages;
         return ReplyWrittenAsync(request, file, write, syncs ? ThenSyncAsync(written, file) : written);
     }
 
@@ -112,6 +153,10 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
             (ulong node, ulong end) = (request.Node.Packed, write.Offset + write.Size);
             KernelSize size = kernel.SizeOf(node);
             kernel.SetSize(node, file.IsTruncatedByOthers ? size.Raised(end) : size.Written(end));
+            if (file.BypassesPages)
+            {
+                await pages.AfterDirectWriteAsync(file);
+            }
         }
         requests.ReplyStruct(request, new FuseWriteOut { Size = write.Size }, error);
     }

@@ -84,6 +84,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, FileHan
         Strict = options.Mount.Strict,
         ExtendedAttributes = options.Mount.ExtendedAttributes,
         ReadaheadBytes = options.Mount.ReadaheadKib * 1024,
+        WallNanos = () => loop.Now.WallNanos,
         Root = new MountRoot(root),
     };
 

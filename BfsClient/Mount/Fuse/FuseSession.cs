@@ -61,13 +61,18 @@ internal sealed class FuseSession
         _capabilities = new CapabilityCheck(files, _kernel.Rights, _dentries, options.ExtendedAttributes,
             caller => CapabilitiesOf(caller));
         AttributeEncoder encoder = new(files, options, replies, _kernel, _linkCounts, _paths);
-        KernelPages pages = new(_kernel, (file, minSize) => InvalidatePages(file, minSize));
+        OtherWriters writers = new(files, _kernel, options.WallNanos);
+        KernelPages pages =
+            new(_kernel, files.Cache.Inodes, writers, (file, minSize) => InvalidatePages(file, minSize));
+        PageWatch watch = new(files, _kernel, pages, _handles, _work, later);
         (CopyUpDetector copyUps, ReadBuffers buffers) = (new(), new());
-        _names = new NameRequests(files, _requests, _paths, encoder, _dentries, _linkCounts, buffers);
-        _attributes = new AttributeRequests(files, options, _requests, _paths, encoder, _kernel, _handles, copyUps);
-        _opens = new OpenRequests(files, options, _requests, _paths, encoder, _kernel, pages, _handles, copyUps);
-        _data = new DataRequests(files, options, _requests, _opens, _kernel, pages, _handles, buffers);
-        _listings = new ListingRequests(files, _requests, _paths, encoder, _dentries, _handles, buffers);
+        _names = new NameRequests(files, _requests, _paths, encoder, pages, _dentries, _linkCounts, buffers);
+        _attributes =
+            new AttributeRequests(files, options, _requests, _paths, encoder, _kernel, pages, _handles, copyUps);
+        _opens = new OpenRequests(files, options, _requests, _paths, encoder, _kernel, pages, writers, watch, _handles,
+            copyUps);
+        _data = new DataRequests(files, options, _requests, encoder, _kernel, pages, _handles, buffers);
+        _listings = new ListingRequests(files, _requests, _paths, encoder, pages, _dentries, _handles, buffers);
         _locks = new LockRequests(files, _requests, pages, _handles);
         _xattrs = new XattrRequests(files, _requests, _kernel.Rights, copyUps, buffers);
         _ioctls = new IoctlRequests(files, _requests, _handles);
@@ -251,7 +256,7 @@ internal sealed class FuseSession
         {
             agreed |= (ulong)FuseInitFlags.OverIoUring;
         }
-        _opens.AppendsUsePages = (agreed & (ulong)FuseInitFlags.DirectIoAllowMmap) == 0;
+        _opens.MayBypassPages = (agreed & (ulong)FuseInitFlags.DirectIoAllowMmap) != 0;
         ReceivesSyncFs = (agreed & (ulong)FuseInitFlags.HasSyncFs) != 0;
         FuseInitOut reply = new()
         {

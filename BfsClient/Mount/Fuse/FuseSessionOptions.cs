@@ -23,6 +23,9 @@ public sealed record FuseSessionOptions
 
     internal MountRoot Root { get; init; } = new(FileHandle.Root);
 
+    /// <summary>This machine's date, to compare with the times of files; null if there is none.</summary>
+    internal Func<long>? WallNanos { get; init; }
+
     /// <summary>The size of the kernel's pages, in which it counts the limit of a request.</summary>
     internal int PageBytes { get; init; } = Environment.SystemPageSize;
 

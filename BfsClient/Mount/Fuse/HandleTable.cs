@@ -10,6 +10,8 @@ internal sealed class HandleTable
 
     public int Count => _files.Count - 1 - _free.Count;
 
+    public IEnumerable<OpenFile> All => _files.OfType<OpenFile>();
+
     /// <summary>A number for the file, never zero.</summary>
     public ulong Add(OpenFile file)
     {

@@ -1,4 +1,5 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
@@ -7,9 +8,14 @@ namespace BfsClient.Mount.Fuse;
 /// <summary>
 /// Brings the kernel's pages and size of an open file up to date before a lock or an open returns. Attribute replies
 /// cannot do that: the kernel discards one that crosses a write or an invalidation, and reads on with what it has.
+/// <para>
+/// The size of an open file never rises through an attribute reply. The kernel would take it first and drop its pages
+/// afterwards, and meanwhile programs would read the zeros that pad the former last page.
+/// </para>
 /// </summary>
 /// <param name="invalidate">See <see cref="FuseSession.InvalidatePages"/>.</param>
-internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, ValueTask> invalidate)
+internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWriters writers,
+    Func<FileHandle, ulong, ValueTask> invalidate)
 {
     /// <summary>A stream of readers delays an invalidation by at most this many reads.</summary>
     private const int MaxReadsAwaited = 8;
@@ -19,7 +25,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     private readonly Dictionary<ulong, int> _reads = new(HandleComparer.Instance);
     private readonly Dictionary<ulong, Signal> _awaitingRead = new(HandleComparer.Instance);
 
-    /// <summary>A lock was granted.</summary>
+    /// <summary>A lock was granted, or another mount may have changed the file.</summary>
     /// <param name="current">The file's attributes since then. Without them the pages are always invalidated.</param>
     public async ValueTask RefreshAsync(OpenFile file, Outcome<FileAttributes> current)
     {
@@ -47,9 +53,37 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     /// </summary>
     public ValueTask ExtendAsync(OpenFile file)
     {
+        if (!file.IsOnlyOpen && !file.Truncates)
+        {
+            writers.Observe(file.Attributes);
+        }
         file.Inode.Cached.RevalidateIfInexact(file.Attributes);
-        return _turns.ContainsKey(file.Handle.Packed) || MayEndEarlier(file) ? ExtendInTurnAsync(file) : default;
+        return MayEndEarlier(file.Attributes) ? ExtendInTurnAsync(file) : default;
     }
+
+    /// <summary>Whether a reply with these attributes might raise the size of an open file.</summary>
+    public bool WouldExtend(in FileAttributes file) =>
+        FileTypes.IsRegular(file) && inodes.Find(file.Handle) is { IsInUse: true } && MayEndEarlier(file);
+
+    /// <summary>
+    /// Precedes every reply with attributes. If it extends the file, the kernel discards them and asks again.
+    /// </summary>
+    public ValueTask BeforeReplyAsync(in Outcome<FileAttributes> reply)
+    {
+        if (reply.Failed)
+        {
+            return default;
+        }
+        writers.Observe(reply.Value);
+        return WouldExtend(reply.Value) ? ExtendInTurnAsync(reply.Value) : default;
+    }
+
+    /// <summary>
+    /// Precedes the reply to a write that has bypassed the pages. Linux 6.12 drops those of its range only before the
+    /// request, so a reader may have cached the old content again, or the zeros after the old end.
+    /// </summary>
+    public ValueTask AfterDirectWriteAsync(OpenFile file) =>
+        (file.IsMappable || !file.IsOnlyOpen) && view.TakeFilled(file.Handle.Packed) ? DropAsync(file.Handle) : default;
 
     /// <summary>Invalidation is also the only way to make the kernel write dirty pages.</summary>
     public async ValueTask DropAsync(FileHandle file)
@@ -80,7 +114,12 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         }
     }
 
-    public void BeginRead(FileHandle file) => _reads[file.Packed] = _reads.GetValueOrDefault(file.Packed) + 1;
+    /// <summary>The kernel has locked pages, and asks for their content.</summary>
+    public void BeginRead(FileHandle file)
+    {
+        view.NoteFilled(file.Packed);
+        _reads[file.Packed] = _reads.GetValueOrDefault(file.Packed) + 1;
+    }
 
     public void EndRead(FileHandle file)
     {
@@ -94,18 +133,30 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         }
     }
 
-    private bool MayEndEarlier(OpenFile file) => view.SizeOf(file.Handle.Packed).Min < file.Attributes.SizeBytes;
+    /// <summary>The bounds already count an extension that is in progress.</summary>
+    private bool MayEndEarlier(in FileAttributes file) =>
+        _turns.ContainsKey(file.Handle.Packed) || view.SizeOf(file.Handle.Packed).Min < file.SizeBytes;
 
     private async ValueTask ExtendInTurnAsync(OpenFile file)
     {
         using Turn turn = await TakeTurnAsync(file.Handle);
         file.RefreshAttributes();
-        file.Inode.Cached.RevalidateIfInexact(file.Attributes);
-        if (MayEndEarlier(file))
+        await ExtendNowAsync(file.Attributes);
+    }
+
+    private async ValueTask ExtendInTurnAsync(FileAttributes file)
+    {
+        using Turn turn = await TakeTurnAsync(file.Handle);
+        await ExtendNowAsync(inodes.Find(file.Handle)?.Newest(file).AsPlaintext() ?? file);
+    }
+
+    private async ValueTask ExtendNowAsync(FileAttributes file)
+    {
+        inodes.Find(file.Handle)?.RevalidateIfInexact(file);
+        if (view.SizeOf(file.Handle.Packed).Min < file.SizeBytes)
         {
-            FileAttributes attributes = file.Attributes;
-            await InvalidateAsync(file.Handle, attributes.SizeBytes);
-            view.Invalidated(attributes);
+            await InvalidateAsync(file.Handle, file.SizeBytes);
+            view.Invalidated(file);
         }
     }
 

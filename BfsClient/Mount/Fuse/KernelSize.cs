@@ -13,7 +13,7 @@ internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Ma
 {
     /// <param name="isExact">The kernel has no inode for the file yet.</param>
     public static KernelSize First(ulong size, bool isExact) =>
-        new(size, size, isExact ? size : ulong.MaxValue, size, Growths: 0);
+        new(isExact ? size : 0, size, isExact ? size : ulong.MaxValue, size, Growths: 0);
 
     /// <summary>The kernel may take this size, or keep its own.</summary>
     public KernelSize Offered(ulong size) =>
@@ -31,6 +31,9 @@ internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Ma
 
     /// <summary>Whether the kernel may have taken a write's offset from its size, as it does to append.</summary>
     public bool MayBeEnd(ulong offset) => Max == ulong.MaxValue || (offset >= MinAtWrite && offset <= Max);
+
+    /// <summary>Whether the kernel is known to have been given a greater size.</summary>
+    public bool HasExceeded(ulong end) => end < (Max == ulong.MaxValue ? Latest : Max);
 
     public bool MayHaveGrownBeyond(ulong end, in KernelSize since) => Growths != since.Growths && end < Max;
 

@@ -76,6 +76,8 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
         Store(node, EntryOf(node) with { Sent = ctime, Attributes = ctime, Pages = ctime });
     }
 
+    public bool Knows(ulong node) => _entries.ContainsKey(node);
+
     public KernelSize SizeOf(ulong node) => EntryOf(node).Size;
 
     public void SetSize(ulong node, KernelSize size)
@@ -109,6 +111,26 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
     /// </summary>
     public bool MayHavePages(ulong node) =>
         _entries.TryGetValue(node, out Entry entry) && entry.Pages != 0 && entry.Pages == entry.Sent;
+
+    /// <summary>The kernel asks for pages of the file.</summary>
+    public void NoteFilled(ulong node)
+    {
+        if (_entries.TryGetValue(node, out Entry entry))
+        {
+            _entries[node] = entry with { IsFilled = true };
+        }
+    }
+
+    /// <summary>Whether the kernel may have asked for pages of the file since the last such question.</summary>
+    public bool TakeFilled(ulong node)
+    {
+        if (!_entries.TryGetValue(node, out Entry entry))
+        {
+            return true;
+        }
+        _entries[node] = entry with { IsFilled = false };
+        return entry.IsFilled;
+    }
 
     /// <summary>The file was written to here, so that the next open finds another change time.</summary>
     public void Written(ulong node)
@@ -167,5 +189,6 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
     /// <param name="Pages">The same for its cached pages.</param>
     /// <param name="Size">Bounds of its cached size.</param>
     /// <param name="LastUsed"><see cref="_now"/> at the last update.</param>
-    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, long LastUsed);
+    /// <param name="IsFilled">See <see cref="TakeFilled"/>.</param>
+    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, long LastUsed, bool IsFilled);
 }

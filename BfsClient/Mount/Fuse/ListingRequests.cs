@@ -6,7 +6,7 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>READDIR and READDIRPLUS.</summary>
 internal sealed class ListingRequests(FileOperations files, RequestTable requests, PathResolver paths,
-    AttributeEncoder encoder, KernelDentries dentries, HandleTable handles, ReadBuffers buffers)
+    AttributeEncoder encoder, KernelPages pages, KernelDentries dentries, HandleTable handles, ReadBuffers buffers)
 {
     public ValueTask ReadDir(FuseRequest request, bool plus, ref FuseReader reader)
     {
@@ -50,9 +50,10 @@ internal sealed class ListingRequests(FileOperations files, RequestTable request
         }
         if (plus)
         {
-            // Without a node the kernel takes only the name: for "." and "..", while the file is dirty, and while no
-            // more dentries can be tracked.
-            bool known = entry.HasValidAttributes && !NameRequests.IsDots(entry.Name) && dentries.HasRoomForListing;
+            // Without a node the kernel takes only the name: for "." and "..", while the file is dirty, if it is
+            // open and has grown, and while no more dentries can be tracked.
+            bool known = entry.HasValidAttributes && !NameRequests.IsDots(entry.Name) && dentries.HasRoomForListing
+                && !pages.WouldExtend(entry.Attributes);
             FuseEntryOut node = known ? encoder.EntryOf(entry.Attributes) : default;
             if (known)
             {

@@ -5,7 +5,8 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>Requests that look up, create, remove and rename names.</summary>
 internal sealed class NameRequests(FileOperations files, RequestTable requests, PathResolver paths,
-    AttributeEncoder encoder, KernelDentries dentries, KernelLinkCounts linkCounts, ReadBuffers buffers)
+    AttributeEncoder encoder, KernelPages pages, KernelDentries dentries, KernelLinkCounts linkCounts,
+    ReadBuffers buffers)
 {
     public static bool IsDots(ReadOnlySpan<byte> name) => name.SequenceEqual("."u8) || name.SequenceEqual(".."u8);
 
@@ -48,6 +49,7 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         {
             paths.Retries.NoteChecked(caller.Pid, found.Value.Handle.Packed);
         }
+        await pages.BeforeReplyAsync(found);
         ReplyNamed(request, name, stamp, found);
     }
 
@@ -159,6 +161,7 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         Errno path = isFirst ? await dentries.CheckAsync(request.Caller, file) : Errno.Ok;
         Outcome<FileAttributes> linked =
             path != Errno.Ok ? path : await files.LinkAsync(request.Caller, file, request.Node, name);
+        await pages.BeforeReplyAsync(linked);
         ReplyNamed(request, name, stamp, isFirst && linked.Error == Errno.ENOENT ? Errno.ESTALE : linked);
         if (!linked.Failed || (!isFirst && linked.Error == Errno.ENOENT))
         {
@@ -182,7 +185,12 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
     /// <param name="stamp">The directory's lease stamp before the name was created; unused for ".".</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplyNamedAsync(FuseRequest request, byte[] name, long stamp,
-        ValueTask<Outcome<FileAttributes>> pending) => ReplyNamed(request, name, stamp, await pending);
+        ValueTask<Outcome<FileAttributes>> pending)
+    {
+        Outcome<FileAttributes> named = await pending;
+        await pages.BeforeReplyAsync(named);
+        ReplyNamed(request, name, stamp, named);
+    }
 
     private void ReplyNamed(FuseRequest request, byte[] name, long stamp, in Outcome<FileAttributes> named)
     {

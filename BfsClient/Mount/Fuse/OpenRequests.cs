@@ -7,18 +7,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 internal sealed class OpenRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
-    PathResolver paths, AttributeEncoder encoder, KernelView kernel, KernelPages pages, HandleTable handles,
-    CopyUpDetector copyUps)
+    PathResolver paths, AttributeEncoder encoder, KernelView kernel, KernelPages pages, OtherWriters writers,
+    PageWatch watch, HandleTable handles, CopyUpDetector copyUps)
 {
     /// <summary>
     /// Before Linux 6.6 a file that bypasses the pages cannot be mapped shared, and its writes leave stale pages.
     /// </summary>
-    public bool AppendsUsePages { get; set; }
-
-    /// <summary>
-    /// An appender must not fill pages at the kernel's end of the file: another mount may have appended too.
-    /// </summary>
-    public bool BypassesPages(OpenFile file) => options.Strict || (file.Appends && !AppendsUsePages);
+    public bool MayBypassPages { get; set; } = true;
 
     public ValueTask Open(FuseRequest request, ref FuseReader reader)
     {
@@ -171,6 +166,10 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
     private async ValueTask ReplyCreateAsync(FuseRequest request, ValueTask<Outcome<OpenFile>> pending)
     {
         Outcome<OpenFile> outcome = await pending;
+        if (outcome is { Failed: false, Value.IsOnlyOpen: false })
+        {
+            await pages.ExtendAsync(outcome.Value);
+        }
         if (EndIfFailedOrAbandoned(request, outcome))
         {
             return;
@@ -213,7 +212,10 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
         {
             encoder.InvalidateAttributes(file.Handle);
         }
-        uint flags = BypassesPages(file) ? FuseConstants.OpenDirectIo : 0;
+        // An appender must not fill pages at the kernel's end of the file: another mount may have appended too.
+        file.BypassesPages = options.Strict || (MayBypassPages && (file.Appends || writers.AreActive(file)));
+        watch.NoteOpened(file);
+        uint flags = file.BypassesPages ? FuseConstants.OpenDirectIo : 0;
         if (pagesHold && !options.Strict)
         {
             flags |= FuseConstants.OpenKeepCache;

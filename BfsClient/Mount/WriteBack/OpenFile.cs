@@ -70,6 +70,9 @@ public sealed class OpenFile
     /// <summary>Its open told the kernel to invalidate the file's pages, and nothing shows yet that it has.</summary>
     internal bool DropsPages { get; set; }
 
+    /// <summary>Its reads and writes go past the kernel's pages (FOPEN_DIRECT_IO).</summary>
+    internal bool BypassesPages { get; set; }
+
     internal OpenInode Inode { get; }
 
     internal Credentials Opener { get; }

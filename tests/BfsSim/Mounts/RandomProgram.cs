@@ -162,9 +162,15 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SnapshotCh
     private Descriptor? AnyDescriptor() =>
         Process.Descriptors.Count == 0 ? null : Process.Descriptors[random.Below(Process.Descriptors.Count)];
 
-    private Task<Descriptor?> OpenAsync() => Process.OpenAsync(
-        NameAtHome() is { } name ? new SharedPath(name) : random.Choose(tree.Paths),
-        random.PerMille(750) && mount.Index != _scenario.ReadingMount ? OpenFlags.ReadWrite : OpenFlags.ReadOnly);
+    /// <summary>The log has as many followers as appenders.</summary>
+    private Task<Descriptor?> OpenAsync()
+    {
+        SharedPath path = NameAtHome() is { } name ? new SharedPath(name) : random.Choose(tree.Paths);
+        bool isLog = path.ToString() == SharedTree.LogName;
+        OpenFlags writing = isLog ? OpenFlags.ReadWrite | OpenFlags.Append : OpenFlags.ReadWrite;
+        return Process.OpenAsync(path,
+            random.PerMille(isLog ? 500 : 750) && mount.Index != _scenario.ReadingMount ? writing : OpenFlags.ReadOnly);
+    }
 
     /// <summary>Opens a file, reads it, may change it, and closes it.</summary>
     private async Task VisitAsync()

@@ -22,6 +22,15 @@ public static partial class MutantList
         {
             Test = "KernelPagesTests.Attributes_that_the_kernel_was_sent_do_not_replace_the_invalidation",
         },
+        new("reply-raises-size", "an open file grows only after its padded page is gone", "client-cache.md",
+            $"{FuseFiles}KernelPages.cs", "WouldExtend(reply.Value) ?", "reply.Failed ?"),
+        new("direct-write-keeps-pages", "pages that were read during a direct write are dropped", "client-cache.md",
+            $"{FuseFiles}DataRequests.cs", "await pages.AfterDirectWriteAsync(file);", ""),
+        new("shared-file-uses-pages", "a file that has another writer bypasses the kernel's pages", "client-cache.md",
+            $"{FuseFiles}OpenRequests.cs", "writers.AreActive(file)", "(writers.AreActive(file) && file.Appends)")
+        {
+            Test = "OtherWriterTests.An_open_bypasses_the_pages_while_another_mount_resizes_the_file",
+        },
         new("overtaken-read", "a short read is repeated if the file has grown meanwhile", "client-cache.md",
             $"{FuseFiles}DataRequests.cs", "attempt == MaxReadAttempts", "attempt <= MaxReadAttempts")
         {

@@ -161,29 +161,12 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         Viewpoint view = program.ViewOf(entry);
         string[] versions = entry.Detail.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1..];
         Dictionary<string, Update> unseen = LogOf(entry).ToDictionary(append => append.Version);
-        int padded = 0;
-        foreach ((int index, string version) in versions.Index())
+        foreach (string version in versions)
         {
-            if (padded > 0 && unseen.GetValueOrDefault(version)?.Flushed?.Number < view.Opened.Number)
-            {
-                return new Finding($"zeros precede record {version}, which was flushed before this open");
-            }
-            // A kernel that has counted a failed append reads zeros in its place.
-            if (unseen.Remove(version) || (version == Blocks.Hole && program.Mount.Has(Excuse.Full | Excuse.Rollback)))
-            {
-                continue;
-            }
-            // The kernel may show the padding of the old last page in place of appends that overlap this read
-            // (semantics.md, "What FUSE cannot guarantee"). A page never begins with padding.
-            if (version != Blocks.Hole || index * Blocks.Size % Environment.SystemPageSize == 0)
+            if (!unseen.Remove(version))
             {
                 return new Finding($"record {version} is there twice, or nobody appended it");
             }
-            padded++;
-        }
-        if (padded > unseen.Count)
-        {
-            return new Finding("the file has more records than were appended");
         }
         return unseen.Values.Select(append => append.PromiseTo(view)).FirstOrDefault(p => p is not null) is { } promise
             ? promise with { Problem = $"a record is missing: {promise.Problem}" } : null;

@@ -18,7 +18,8 @@ internal sealed class KernelMount : IDisposable
 
     private readonly List<Action> _later = [];
 
-    public KernelMount(bool delegates = false, int maxDentries = KernelDentries.DefaultMaxEntries)
+    public KernelMount(bool delegates = false, int maxDentries = KernelDentries.DefaultMaxEntries,
+        Func<long>? wallNanos = null)
     {
         MountStackOptions options = new(1_000_000, Strict: false, LoopMount.Root)
         {
@@ -27,7 +28,7 @@ internal sealed class KernelMount : IDisposable
         };
         Stack = new MountStack(Drive.Own, options, () => 0, (_, _) => { }, Log.Add);
         Kernel = new TestKernel(Files, () => Drive.Own.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add,
-            maxDentries: maxDentries)
+            maxDentries: maxDentries, wallNanos: wallNanos)
         {
             InvalidatePages = (_, leastSize) =>
             {

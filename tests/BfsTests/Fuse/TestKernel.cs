@@ -24,7 +24,7 @@ internal sealed class TestKernel : IFuseReplies
     /// <param name="settle">Completes the operations that are in flight.</param>
     public TestKernel(FileOperations files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
         Action<Action>? later = null, FileHandle? root = null, int pageBytes = 4096,
-        int maxDentries = KernelDentries.DefaultMaxEntries)
+        int maxDentries = KernelDentries.DefaultMaxEntries, Func<long>? wallNanos = null, MountRoot? mounted = null)
     {
         _settle = settle;
         FuseSessionOptions options = new()
@@ -33,7 +33,8 @@ internal sealed class TestKernel : IFuseReplies
             EntryMicros = 1_000_000,
             Strict = strict,
             ReadaheadBytes = 1 << 20,
-            Root = new MountRoot(root ?? FileHandle.Root),
+            Root = mounted ?? new MountRoot(root ?? FileHandle.Root),
+            WallNanos = wallNanos,
             PageBytes = pageBytes,
             MaxDentries = maxDentries,
         };

@@ -177,8 +177,8 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     public void CheckAppended(FileRead read, List<long> values)
     {
         HashSet<long> seen = [];
-        SimulationException.Require(values.TrueForAll(v => v == 0 || seen.Add(v)),
-            $"an append is there twice: {read.By.Owner}, {this}");
+        SimulationException.Require(!values.Contains(0), $"zeros that nobody appended: {read.By.Owner}, {this}");
+        SimulationException.Require(values.TrueForAll(seen.Add), $"an append is there twice: {read.By.Owner}, {this}");
         foreach (FileWrite write in _writes[0].Skip(1).Where(w => !seen.Remove(w.Value)))
         {
             SimulationException.Require(WhyVisible(write, read, 0) is null,

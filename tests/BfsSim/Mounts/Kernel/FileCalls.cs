@@ -19,11 +19,18 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         bool isSendfile = false)
     {
         Inode inode = file.Inode;
-        if (file.BypassesPages)
+        if (file.BypassesPages && !isSendfile)
         {
+            connection.Tally.Add("reads that bypassed the kernel's pages");
             await inodes.Pages.WriteBackAsync(inode);
-            FuseReply reply = await connection.CallAsync(thread, FuseOpcode.Read, inode.Node,
-                Bytes(new FuseReadIn { FileHandle = file.Handle, Offset = (ulong)offset, Size = (uint)count }));
+            FuseReply reply = await connection.CallAsync(thread, FuseOpcode.Read, inode.Node, Bytes(new FuseReadIn
+            {
+                FileHandle = file.Handle,
+                Offset = (ulong)offset,
+                Size = (uint)count,
+                ReadFlags = FuseConstants.ReadLockOwner,
+            }));
+            inode.Stale |= Stale.Times;
             return reply.Failed ? reply.Error : reply.Body;
         }
         if (!isSendfile && await inodes.RefreshAsync(thread, inode, Stale.Size, file) is { Failed: true } refused)
@@ -263,13 +270,12 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         return status;
     }
 
+    /// <summary>The pages are dropped only before the request, so a reader may cache them again.</summary>
     private async Task<Errno> WriteDirectlyAsync(KernelThread thread, KernelFile file, long offset, byte[] data)
     {
         long first = offset / Page.Bytes, last = first + ((data.Length - 1) / Page.Bytes);
         await inodes.Pages.InvalidateAsync(file.Inode, first, last);
-        Errno status = await SendWriteAsync(thread, file, offset, data);
-        await inodes.Pages.InvalidateAsync(file.Inode, first, last);
-        return status;
+        return await SendWriteAsync(thread, file, offset, data);
     }
 
     private async Task<Errno> SendWriteAsync(KernelThread thread, KernelFile file, long offset, byte[] data)

@@ -92,6 +92,7 @@ internal sealed class KernelModel : IFuseReplies
         }
         inode.References++;
         _inodes.Invalidate(inode, Stale.All);
+        await Scheduler.PreemptAsync();
         await _inodes.Pages.InvalidateAsync(inode);
         await Scheduler.PreemptAsync();
         if (leastSize > inode.Size)

@@ -1,0 +1,56 @@
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Fuse;
+
+/// <summary>
+/// Recognizes files that another mount is writing. Their readers bypass the kernel's pages, as in Sprite (Nelson et
+/// al., Caching in the Sprite Network File System, 1988): no notification reduces the kernel's size, and it shows zeros
+/// up to that size if it ignores a short read.
+/// </summary>
+/// <param name="wallNanos">This machine's date; null if it says nothing about the replicas'.</param>
+internal sealed class OtherWriters(FileOperations files, KernelView view, Func<long>? wallNanos)
+{
+    /// <summary>A writer counts as active for so long after a change.</summary>
+    private const long ActiveMicros = 2_000_000;
+
+    /// <summary>Bounds the table, whose entries are of use only for seconds.</summary>
+    private const int MaxFiles = 4096;
+
+    // By node: when another mount's change of the size was last noticed.
+    private readonly Dictionary<ulong, long> _resizedMicros = new(HandleComparer.Instance);
+
+    private long NowMicros => files.Cache.Validity.NowMicros;
+
+    /// <summary>The kernel is about to learn of these attributes, which no change of the size here has caused.</summary>
+    public void Observe(in FileAttributes file)
+    {
+        ulong node = file.Handle.Packed;
+        // A file that was idle here may have been changed long ago. Under local writes the sizes lag behind each other.
+        if (FileTypes.IsRegular(file) && view.Knows(node) && view.SizeOf(node).Latest != file.SizeBytes
+            && files.Cache.Inodes.Find(file.Handle) is { IsInUse: true, HasPendingWrites: false, MutationsInFlight: 0 }
+            && !files.IsDelegated(file.Handle))
+        {
+            if (_resizedMicros.Count == MaxFiles)
+            {
+                _resizedMicros.Clear();
+            }
+            _resizedMicros[node] = NowMicros;
+        }
+    }
+
+    public bool AreActive(OpenFile file) =>
+        (_resizedMicros.TryGetValue(file.Handle.Packed, out long micros) && NowMicros - micros < ActiveMicros)
+            || IsSmallAndFresh(file);
+
+    /// <summary>
+    /// The first open has no earlier size to compare. A small file comes with its open, so a wrong guess costs little.
+    /// </summary>
+    private bool IsSmallAndFresh(OpenFile file) =>
+        wallNanos is not null && !file.IsWritable && file.Attributes.SizeBytes <= DataCache.MaxFileBytes
+            && file.Attributes.MtimeNanos > wallNanos() - (ActiveMicros * 1000)
+            && file.Attributes.MtimeNanos < wallNanos() + (ActiveMicros * 1000)
+            && !file.Inode.Cached.WasMutatedLocally && !file.Handle.IsOfSnapshot() && !files.IsDelegated(file.Handle);
+}
