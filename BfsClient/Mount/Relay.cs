@@ -106,7 +106,8 @@ public sealed class Relay : IDisposable
         else
         {
             _front = OperatingSystem.IsLinux()
-                ? new FuseFrontEnd(_loop, _stack.Files, _stack.Root, _options, Warn ?? (_ => { }), Inform ?? (_ => { }))
+                ? new FuseFrontEnd(_loop, _stack.Files, _stack.Mounted, _options, Warn ?? (_ => { }),
+                    Inform ?? (_ => { }))
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
         error = _front.Start();

@@ -2,7 +2,6 @@ using BfsClient.Fuse;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
 namespace BfsClient.Mount.Fuse;
@@ -10,7 +9,7 @@ namespace BfsClient.Mount.Fuse;
 /// <summary>The drive as a FUSE file system of Linux.</summary>
 /// <param name="root">The directory to mount.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, FileHandle root, RelayOptions options,
+internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, MountRoot root, RelayOptions options,
     Action<string> warn, Action<string> inform) : IFrontEnd
 {
     /// <summary>The most requests read from the kernel before other descriptors get their turn.</summary>
@@ -85,7 +84,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, FileHan
         ExtendedAttributes = options.Mount.ExtendedAttributes,
         ReadaheadBytes = options.Mount.ReadaheadKib * 1024,
         WallNanos = () => loop.Now.WallNanos,
-        Root = new MountRoot(root),
+        Root = root,
     };
 
     private bool OpenRings()

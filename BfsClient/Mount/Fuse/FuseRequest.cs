@@ -17,7 +17,7 @@ internal sealed class FuseRequest : CallToken
 
     public FuseOpcode Opcode { get; private set; }
 
-    public FileHandle Node { get; private set; }
+    public FileHandle Node { get; set; }
 
     /// <summary>The new directory of a rename, or the source of a link; zero for other requests.</summary>
     public FileHandle SecondNode { get; set; }

@@ -77,6 +77,11 @@ internal sealed class FuseSession
         _xattrs = new XattrRequests(files, _requests, _kernel.Rights, copyUps, buffers);
         _ioctls = new IoctlRequests(files, _requests, _handles);
         EventPump.Drain(files.Events.StaleAttributes, encoder.InvalidateAttributes);
+        EventPump.Drain(options.Root.Replacements, _ =>
+        {
+            _paths.NoteRootReplaced();
+            encoder.InvalidateAttributes(options.Root.Handle);
+        });
         EventPump.Serve(files.Events.PageWriteBacks, pages.DropAsync);
         EventPump.Serve(files.Events.Invalidations, pages.InvalidateAllAsync);
     }
@@ -124,10 +129,11 @@ internal sealed class FuseSession
         {
             return;
         }
-        header.NodeId = _options.Root.HandleOf(header.NodeId).Packed;
+        ulong node = header.NodeId;
+        header.NodeId = _options.Root.HandleOf(node).Packed;
         try
         {
-            Serve(header, message[Unsafe.SizeOf<FuseInHeader>()..]);
+            Serve(header, node, message[Unsafe.SizeOf<FuseInHeader>()..]);
         }
         catch (Exception e) when (e is not UntrustedStateException)
         {
@@ -145,7 +151,8 @@ internal sealed class FuseSession
         _requests.Discard(unique);
     }
 
-    private void Serve(in FuseInHeader header, ReadOnlySpan<byte> arguments)
+    /// <param name="node">As the kernel has sent it; the header has the handle.</param>
+    private void Serve(in FuseInHeader header, ulong node, ReadOnlySpan<byte> arguments)
     {
         FuseReader reader = new(arguments);
         switch (header.Opcode)
@@ -172,15 +179,48 @@ internal sealed class FuseSession
         {
             request.SaveForRetry(arguments);
         }
-        ValueTask handled = Dispatch(request, header.Opcode, ref reader);
-        if (reader.Ok)
+        FileHandle root = _options.Root.Handle;
+        bool usesRoot = (request.Node == root || request.SecondNode == root)
+            && !PathResolver.IsOnDescriptor(header.Opcode) && header.Opcode != FuseOpcode.ReleaseDir;
+        if (usesRoot && !_options.Root.IsCurrent)
         {
-            request.HasWaited = !handled.IsCompleted;
-            _work.Start(handled, header.Unique);
+            _work.Start(StartInCurrentRootAsync(request, node, arguments.ToArray()), header.Unique);
         }
         else
         {
-            BfsAssert.That(handled.IsCompleted && _requests.Find(request.Unique) == request);
+            Start(request, arguments);
+        }
+    }
+
+    private async ValueTask StartInCurrentRootAsync(FuseRequest request, ulong node, byte[] arguments)
+    {
+        ValueTask refreshed = _options.Root.RefreshAsync();
+        request.HasWaited = !refreshed.IsCompleted;
+        await refreshed;
+        if (request.Abandoned)
+        {
+            _requests.ReplyError(request, Errno.EINTR);
+            return;
+        }
+        request.Node = _options.Root.HandleOf(node);
+        request.SecondNode = SecondNodeOf(request.Opcode, arguments);
+        Start(request, arguments);
+    }
+
+    private void Start(FuseRequest request, ReadOnlySpan<byte> arguments)
+    {
+        // The handler may reply at once, and the request be reused.
+        ulong unique = request.Unique;
+        FuseReader reader = new(arguments);
+        ValueTask handled = Dispatch(request, request.Opcode, ref reader);
+        if (reader.Ok)
+        {
+            request.HasWaited |= !handled.IsCompleted;
+            _work.Start(handled, unique);
+        }
+        else
+        {
+            BfsAssert.That(handled.IsCompleted && _requests.Find(unique) == request);
             _requests.ReplyError(request, reader.Error);
         }
     }

@@ -93,6 +93,9 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
         }
     }
 
+    /// <summary>No path is trusted until the dentries that the kernel has now have expired.</summary>
+    public void Distrust() => _incompleteUntil = _now + _lifeTicks;
+
     /// <summary>FORGET: the kernel has evicted the node, and so all its dentries.</summary>
     public void Forget(ulong node)
     {
@@ -244,7 +247,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
         }
         else
         {
-            _incompleteUntil = _now + _lifeTicks;
+            Distrust();
             return;
         }
         (entry.Place, entry.Expires) = (place, _now + _lifeTicks);

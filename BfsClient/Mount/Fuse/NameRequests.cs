@@ -24,9 +24,9 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         {
             return default;
         }
-        // Export support: "." is a node that the kernel has evicted, and that need not be a directory.
-        return name.SequenceEqual("."u8)
-            ? ReplyNamedAsync(request, name.ToArray(), stamp: 0, files.GetAttrAsync(request.Caller, request.Node))
+        return IsDots(name)
+            ? ReplyNamedAsync(request, name.ToArray(), stamp: 0,
+                paths.LookUpDotsAsync(request.Caller, request.Node, isParent: name.Length == 2))
             : LookUpAsync(request, name.ToArray());
     }
 
@@ -182,7 +182,7 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         buffers.Return(buffer);
     }
 
-    /// <param name="stamp">The directory's lease stamp before the name was created; unused for ".".</param>
+    /// <param name="stamp">The directory's lease stamp before the name was created; unused for "." and "..".</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplyNamedAsync(FuseRequest request, byte[] name, long stamp,
         ValueTask<Outcome<FileAttributes>> pending)

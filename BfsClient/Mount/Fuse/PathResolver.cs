@@ -1,4 +1,5 @@
 using BfsClient.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -93,6 +94,39 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
         return found.Error == Errno.ENOENT ? Errno.ENOENT : Errno.ESTALE;
     }
 
+    /// <summary>
+    /// Looks up "." or "..", with which the kernel finds a file by its handle (open_by_handle_at). The handle may be
+    /// forged, or its directory moved: a directory that is not below the mounted one gives ESTALE.
+    /// </summary>
+    public async ValueTask<Outcome<FileAttributes>> LookUpDotsAsync(Caller caller, FileHandle node, bool isParent)
+    {
+        FileHandle root = options.Root.Handle;
+        // The node need not be a directory.
+        Outcome<FileAttributes> found = await (isParent && node != root
+            ? files.LookupAsync(caller, node, ".."u8) : files.GetAttrAsync(caller, node));
+        if (found.Failed || root == FileHandle.Root || !FileTypes.IsDirectory(found.Value))
+        {
+            return found;
+        }
+        for (FileHandle at = found.Value.Handle; at != root;)
+        {
+            Outcome<FileAttributes> parent = await files.LookupAsync(caller, at, ".."u8);
+            if (parent.Failed || parent.Value.Handle == at)
+            {
+                return parent.Failed ? parent.Error : Errno.ESTALE;
+            }
+            at = parent.Value.Handle;
+        }
+        return found;
+    }
+
+    /// <summary>The kernel's dentries lead into the directory that was mounted before.</summary>
+    public void NoteRootReplaced()
+    {
+        dentries.Distrust();
+        KeepTicking();
+    }
+
     public async ValueTask<Outcome<int>> ReadTargetAsync(FuseRequest request, Memory<byte> target)
     {
         Errno path = await CheckAsync(request);
@@ -123,6 +157,7 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
             // The kernel retries only calls on paths, so the thread's next call is no retry.
             return Errno.ESTALE;
         }
+        options.Root.Expire();
         if (request.AcceptsRemoved && !request.Node.IsOfSnapshot()
             && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
         {
@@ -134,7 +169,7 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
         return Errno.ESTALE;
     }
 
-    private static bool IsOnDescriptor(FuseOpcode opcode) => opcode is FuseOpcode.Read or FuseOpcode.Write
+    public static bool IsOnDescriptor(FuseOpcode opcode) => opcode is FuseOpcode.Read or FuseOpcode.Write
         or FuseOpcode.Flush or FuseOpcode.Fsync or FuseOpcode.FsyncDir or FuseOpcode.Fallocate
         or FuseOpcode.CopyFileRange or FuseOpcode.Lseek or FuseOpcode.Ioctl
         or FuseOpcode.GetLock or FuseOpcode.SetLock or FuseOpcode.SetLockWait

@@ -17,22 +17,21 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
     private const int SignsOfLife = 4;
 
     private readonly BackgroundWork _work = new();
+    private bool _isEncrypted;
 
     /// <summary>The directory that is mounted, once the session has started.</summary>
-    public FileHandle Root { get; private set; } = FileHandle.Root;
+    public MountRoot Mounted { get; private set; } = new(FileHandle.Root);
+
+    public FileHandle Root => Mounted.Handle;
 
     /// <summary>The mount's first operations, which show that the replicas answer.</summary>
     /// <returns>ENOENT if there is no such snapshot; ENOTDIR or EPERM if the directory cannot be mounted.</returns>
     public async ValueTask<Errno> StartAsync()
     {
         Errno status = options.Snapshot is { } name ? await FindSnapshotAsync(name) : await ReclaimAsync();
-        if (status == Errno.Ok && options is { Snapshot: null, Rights.IsConfined: true })
-        {
-            status = await FindTopAsync();
-        }
         if (status == Errno.Ok)
         {
-            status = await DescendAsync();
+            status = await MountAsync(Root);
         }
         if (status == Errno.Ok && options.Snapshot is null && self.Uid == 0 && cache.Validity.HasLease)
         {
@@ -61,29 +60,73 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         return status;
     }
 
+    private async ValueTask<Errno> MountAsync(FileHandle drive)
+    {
+        Outcome<Found> found = await FindAsync(drive);
+        if (found.Failed)
+        {
+            return found.Error;
+        }
+        _isEncrypted = found.Value.IsEncrypted;
+        Mounted = new MountRoot(found.Value.Handle);
+        if (options.Snapshot is null && Root != drive)
+        {
+            Mounted.Follow(FindAgainAsync, () => cache.Validity.NowMicros);
+        }
+        return Errno.Ok;
+    }
+
+    /// <summary>
+    /// The mount keeps its directory while there is none at the path. It also keeps an encrypted one rather than
+    /// follow to a plain one, into which its programs would write their secrets.
+    /// </summary>
+    private async ValueTask<FileHandle> FindAgainAsync()
+    {
+        Outcome<Found> found = await FindAsync(FileHandle.Root);
+        if (found.Failed || (_isEncrypted && !found.Value.IsEncrypted))
+        {
+            return Root;
+        }
+        _isEncrypted = found.Value.IsEncrypted;
+        return found.Value.Handle;
+    }
+
+    /// <param name="drive">The root of the live drive or of the snapshot.</param>
+    private async ValueTask<Outcome<Found>> FindAsync(FileHandle drive)
+    {
+        Outcome<Found> top = options is { Snapshot: null, Rights.IsConfined: true }
+            ? await FindTopAsync() : new Found(drive, IsEncrypted: false);
+        return top.Failed ? top : await DescendAsync(top.Value);
+    }
+
     /// <summary>For a confined client, the attributes of the drive's root are those of its own directory.</summary>
-    private async ValueTask<Errno> FindTopAsync()
+    private async ValueTask<Outcome<Found>> FindTopAsync()
     {
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetAttr, self, FileHandle.Root);
         byte[] body = new byte[FileAttributes.WireBytes];
         Errno status = (await rpc.ReadAsync(buffer.Written(writer), body, call: null)).Status;
-        Root = status == Errno.Ok ? new WireReader(body).Attributes().Handle : Root;
-        return status == Errno.ESTALE ? Errno.ENOTDIR : status;
+        if (status != Errno.Ok)
+        {
+            return status == Errno.ESTALE ? Errno.ENOTDIR : status;
+        }
+        FileAttributes top = new WireReader(body).Attributes();
+        return new Found(top.Handle, top.IsEncrypted);
     }
 
     /// <summary>Follows no symbolic link: its target would be a path of this machine.</summary>
-    private async ValueTask<Errno> DescendAsync()
+    private async ValueTask<Outcome<Found>> DescendAsync(Found at)
     {
         if (options.Key is not null)
         {
             // No name may be sent before it is known whether the drive's root is encrypted.
-            _ = await marks.GetAsync(self, Root, isCurrent: true, call: null);
+            _ = await marks.GetAsync(self, at.Handle, isCurrent: true, call: null);
         }
         foreach (string name in options.Subdirectory.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
-            Outcome<FileAttributes> found = await names.UseAsync(self, Root, Encoding.UTF8.GetBytes(name), adds: false,
-                call: null, place => directories.LookUpAsync(self, place.Directory, place.Name, call: null));
+            Outcome<FileAttributes> found = await names.UseAsync(self, at.Handle, Encoding.UTF8.GetBytes(name),
+                adds: false, call: null,
+                place => directories.LookUpAsync(self, place.Directory, place.Name, call: null));
             if (found.Error == Errno.ENOKEY)
             {
                 return Errno.ENOKEY;
@@ -93,9 +136,9 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
                 return found.Error == Errno.EACCES ? Errno.EPERM : Errno.ENOTDIR;
             }
             marks.Note(found.Value.Encryption);
-            Root = found.Value.Handle;
+            at = new Found(found.Value.Handle, found.Value.IsEncrypted);
         }
-        return Errno.Ok;
+        return at;
     }
 
     /// <summary>Any ordered request counts, whatever its result.</summary>
@@ -118,7 +161,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             // Replicas of earlier versions do not know the handle.
             return found.Error == Errno.ESTALE ? Errno.ENOENT : found.Error;
         }
-        Root = found.Value.Handle;
+        Mounted = new MountRoot(found.Value.Handle);
         // A power failure must not undo the snapshot in the middle of a backup.
         return await syncer.SyncAsync(self, Root);
     }
@@ -140,4 +183,6 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             cache.Access.NoteRootUnsquashed();
         }
     }
+
+    private readonly record struct Found(FileHandle Handle, bool IsEncrypted);
 }

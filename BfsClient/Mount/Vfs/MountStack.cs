@@ -144,6 +144,8 @@ internal sealed class MountStack
 
     public FileHandle Root => _session.Root;
 
+    public MountRoot Mounted => _session.Mounted;
+
     public SnapshotOperations Snapshots { get; }
 
     // Components that can be driven without a front end.

@@ -44,7 +44,7 @@ internal sealed class TimedMount
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
-    public TestKernel NewKernel() => new(Files, () => _drive.Idle(0.05), root: Stack.Root);
+    public TestKernel NewKernel() => new(Files, () => _drive.Idle(0.05), mounted: Stack.Mounted);
 
     /// <summary>Works until it has the delegation, if it asks for that.</summary>
     public void WarmUp()
