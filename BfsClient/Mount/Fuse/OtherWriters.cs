@@ -24,7 +24,7 @@ internal sealed class OtherWriters(FileOperations files, KernelView view, Func<l
 
     private long NowMicros => files.Cache.Validity.NowMicros;
 
-    /// <summary>The kernel is about to learn of these attributes, which no change of the size here has caused.</summary>
+    /// <summary>The kernel is about to get these attributes, for a call that does not set the size.</summary>
     public void Observe(in FileAttributes file)
     {
         ulong node = file.Handle.Packed;

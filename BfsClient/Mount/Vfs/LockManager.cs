@@ -151,7 +151,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
 
     /// <summary>
     /// To be awaited before a lock is released or downgraded: the next holder must see what was stored through memory
-    /// maps. Under the delegation that holder is on this mount, and shares the pages.
+    /// maps. While the locks are local, that holder is on this mount, and shares the pages.
     /// </summary>
     public ValueTask BeforeUnlockAsync(OpenFile file, ulong owner)
     {
@@ -161,7 +161,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         {
             return default;
         }
-        if (!leases.Holds(inode.Handle))
+        if (!leases.AreLocal(inode))
         {
             return frontEnd.PageWriteBacks.PostAsync(inode.Handle);
         }
