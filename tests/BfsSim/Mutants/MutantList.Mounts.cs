@@ -23,9 +23,15 @@ public static partial class MutantList
             Test = "KernelPagesTests.Attributes_that_the_kernel_was_sent_do_not_replace_the_invalidation",
         },
         new("reply-raises-size", "an open file grows only after its padded page is gone", "client-cache.md",
-            $"{FuseFiles}KernelPages.cs", "WouldExtend(reply.Value) ?", "reply.Failed ?"),
+            $"{FuseFiles}KernelPages.cs", "WouldExtend(reply.Value) ?", "reply.Failed ?")
+        {
+            Test = "OtherWriterTests.A_reply_with_a_greater_size_waits_until_the_padded_page_is_gone",
+        },
         new("direct-write-keeps-pages", "pages that were read during a direct write are dropped", "client-cache.md",
-            $"{FuseFiles}DataRequests.cs", "await pages.AfterDirectWriteAsync(file);", ""),
+            $"{FuseFiles}DataRequests.cs", "await pages.AfterDirectWriteAsync(file);", "")
+        {
+            Test = "OtherWriterTests.An_append_drops_the_pages_only_if_a_program_has_read_some_since_the_last",
+        },
         new("shared-file-uses-pages", "a file that has another writer bypasses the kernel's pages", "client-cache.md",
             $"{FuseFiles}OpenRequests.cs", "writers.AreActive(file)", "(writers.AreActive(file) && file.Appends)")
         {
