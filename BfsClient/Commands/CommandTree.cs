@@ -28,7 +28,7 @@ internal static class CommandTree
         {
             MountCommand.Create(), unmount, StatusCommand.Create(), RelayCommand.Create(),
             JoinCommand.Create(), JoinCommand.Key(),
-            TopCommand.Create(), ResumeCommand.Create(), SessionsCommand.Create(), SnapshotCommands.Create(),
+            TopCommand.Create(), SessionsCommand.Create(), SnapshotCommands.Create(),
         };
         foreach (Command command in LinuxCommands.Create())
         {

@@ -34,7 +34,6 @@ internal static class Overview
             ("metrics", "Serve Prometheus metrics and a status page")]),
         ("Diagnose and repair", [
             ("doctor", "Check this machine and the drive, and say what to do"),
-            ("resume", "Make a mount writable again after it has lost a change"),
             ("recover", "Restart a replica with new keys, and repair its state"),
             ("fsck", "Check a replica's files"),
             ("rescue", "Write the drive as a tar archive, from one replica's files")]),

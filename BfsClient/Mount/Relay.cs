@@ -26,10 +26,8 @@ public readonly record struct MountResult(string Error)
 /// </summary>
 public sealed class Relay : IDisposable
 {
-    /// <summary>
-    /// Bounds the final sync, so that a flushed drive can be unmounted while the replicas are unreachable.
-    /// </summary>
-    private static readonly TimeSpan s_syncTimeout = TimeSpan.FromSeconds(5);
+    /// <summary>An unmount saves its changes for the next mount once the replicas are silent for this long.</summary>
+    private static readonly TimeSpan s_maxSilence = TimeSpan.FromSeconds(5);
 
     private readonly EventLoop _loop;
     private readonly RelayOptions _options;
@@ -54,7 +52,7 @@ public sealed class Relay : IDisposable
             Rights = options.Rights,
             Key = options.Key,
             SilenceSeconds = options.SilenceSeconds,
-            Rollbacks = cluster?.Rollbacks,
+            ChangeStore = options.ChangeStore,
             RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
             HasVersion8 = () => cluster is { HasVersion8: true },
             CarriesBulk = () => cluster?.CarriesBulk == true,
@@ -62,6 +60,7 @@ public sealed class Relay : IDisposable
         };
         _stack = new MountStack(ReleasedInvoker.Of(invoker), files, () => loop.Now.MonotonicMicros, loop.AddTimer,
             line => Warn?.Invoke(line));
+        EventPump.Drain(_stack.Conflicts, conflict => NoteConflict?.Invoke(conflict.ToString()));
         if (cluster is not null)
         {
             EventPump.Drain(cluster.Supersessions, counter =>
@@ -78,6 +77,9 @@ public sealed class Relay : IDisposable
     /// <summary>Takes log lines about failures that no program is told of.</summary>
     public Action<string>? Warn { get; init; }
 
+    /// <summary>Takes a line for each conflict, besides the log.</summary>
+    internal Action<string>? NoteConflict { get; init; }
+
     /// <summary>Takes log lines that need no action.</summary>
     public Action<string>? Inform { get; init; }
 
@@ -91,7 +93,8 @@ public sealed class Relay : IDisposable
         string error = Connect();
         if (error.Length > 0)
         {
-            return new MountResult(error);
+            // Of the changes that an earlier mount has saved, some may have arrived.
+            return SaveChanges(new MountResult(error));
         }
         if (OperatingSystem.IsWindows())
         {
@@ -124,13 +127,13 @@ public sealed class Relay : IDisposable
         new(_loop, _cluster!, _stack, _front!, _options.MountPoint, _options.Mount.Snapshot, ticket,
             new WaitLog(_options.MountPoint, line => Warn?.Invoke(line), line => Inform?.Invoke(line)), accusations);
 
-    /// <summary>Serves the drive until it is unmounted and the last writes are at the replicas.</summary>
+    /// <summary>Serves the drive until it is unmounted, and the last changes are durable or saved.</summary>
     public MountResult Run()
     {
         try
         {
             RunWhile(() => _front!.IsServing);
-            return _cluster?.Failure is { } failure ? new MountResult(failure) : Drain();
+            return SaveChanges(_cluster?.Failure is { } failure ? new MountResult(failure) : Drain());
         }
         catch (UntrustedStateException e)
         {
@@ -148,34 +151,64 @@ public sealed class Relay : IDisposable
         }
     }
 
+    /// <summary>Like <see cref="RunWhile"/>, but only until the replicas have been silent for so long.</summary>
+    private void RunWhileAnswered(Func<bool> condition, TimeSpan maxSilence)
+    {
+        long answers;
+        do
+        {
+            answers = _cluster?.Completions ?? 0;
+            bool hasPassed = false;
+            _loop.AddTimer(maxSilence, () => hasPassed = true);
+            RunWhile(() => condition() && !hasPassed && answers == (_cluster?.Completions ?? 0));
+        }
+        while (condition() && answers != (_cluster?.Completions ?? 0));
+    }
+
     private MountResult Drain()
     {
         // No close or fsync can report the writes that fail from now on.
         long failedWrites = _stack.FailedWrites;
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
-        // Dirty data may still be delayed to coalesce.
-        RunWhile(() => (_stack.BackgroundOperations > 0 || _stack.DirtyBytes > 0) && !late);
-        AwaitSync();
-        ValueTask closing = _stack.CloseAsync();
-        RunWhile(() => !closing.IsCompleted && !late);
+        // The data of files that are still open cannot be saved, and may still be delayed to coalesce.
+        RunWhile(() => _stack.DirtyBytes > 0 && !late);
+        Task closing = CloseAsync();
+        RunWhileAnswered(() => (!closing.IsCompleted || _stack.BackgroundOperations > 0) && !late, s_maxSilence);
         if (_stack.DirtyBytes > 0)
         {
             return new MountResult($"the replicas did not confirm the last {_stack.DirtyBytes} bytes written");
         }
-        if (!closing.IsCompleted)
-        {
-            return new MountResult("the replicas did not confirm the last changes");
-        }
-        if (_stack.LostMutations > 0)
-        {
-            return Loss($"{_stack.LostMutations} of the changes that it had acknowledged are lost; "
-                + "client/relay.log in the cluster's directory names the files");
-        }
         return _stack.FailedWrites == failedWrites ? new MountResult(_front!.Failure)
-            : Loss("the replicas refused the last data of files that were still open");
+            : new MountResult("the replicas refused the last data of files that were still open")
+            {
+                IsLoss = _front!.Failure.Length == 0,
+            };
+    }
 
-        MountResult Loss(string error) => new(error) { IsLoss = _front!.Failure.Length == 0 };
+    /// <summary>After an unmount the machines may be switched off.</summary>
+    private async Task CloseAsync()
+    {
+        await _stack.CloseAsync();
+        _ = await _stack.Files.WriteBackAsync();
+    }
+
+    /// <param name="result">Stands unless changes can be neither delivered nor saved.</param>
+    private MountResult SaveChanges(MountResult result)
+    {
+        try
+        {
+            if (_stack.SaveUndelivered() is > 0 and var saved)
+            {
+                Warn?.Invoke($"saved {saved} changes that the replicas have not confirmed; the next mount sends them");
+            }
+            return result;
+        }
+        catch (IOException e)
+        {
+            string error = $"the replicas did not confirm the last changes, and they cannot be saved: {e.Message}";
+            return new MountResult(error) { IsLoss = true };
+        }
     }
 
     /// <summary>
@@ -201,10 +234,6 @@ public sealed class Relay : IDisposable
     internal Task<RawReply[]> InvokeAsync(byte[][] operations, CancellationToken late) =>
         PostCall(call => Task.WhenAll(operations.Select(one => _stack.Snapshots.InvokeAsync(one, call))), late);
 
-    /// <inheritdoc cref="MountStack.ResumeAsync"/>
-    internal Task<Errno> ResumeAsync(CancellationToken late) =>
-        PostCall(call => _stack.ResumeAsync(call).AsTask(), late);
-
     private Task<T> PostCall<T>(Func<CallToken, Task<T>> start, CancellationToken late)
     {
         var started = new TaskCompletionSource<Task<T>>();
@@ -219,19 +248,6 @@ public sealed class Relay : IDisposable
     {
         _front?.Dispose();
         _front = null;
-    }
-
-    /// <summary>After an unmount the machines may be switched off.</summary>
-    private void AwaitSync()
-    {
-        bool late = false;
-        _loop.AddTimer(s_syncTimeout, () => late = true);
-        ValueTask<Errno> syncing = _stack.Files.WriteBackAsync();
-        RunWhile(() => !syncing.IsCompleted && !late);
-        if (!syncing.IsCompleted || syncing.Result != Errno.Ok)
-        {
-            Warn?.Invoke("the replicas did not confirm that the last changes are durable");
-        }
     }
 
     /// <summary>
@@ -257,10 +273,8 @@ public sealed class Relay : IDisposable
     private string Connect()
     {
         Errno? status = null;
-        bool late = false;
-        _loop.AddTimer(TimeSpan.FromMilliseconds(_options.ConnectMillis), () => late = true);
         NoteStatus(_stack.StartAsync());
-        RunWhile(() => status is null && !late);
+        RunWhileAnswered(() => status is null, TimeSpan.FromMilliseconds(_options.ConnectMillis));
         return _cluster?.Failure ?? status switch
         {
             Errno.Ok => "",

@@ -19,6 +19,18 @@ internal static class DelegationWire
     /// <summary>A flag in the free blocks of Delegate's result: the delegation is partial.</summary>
     public const ulong IsPartial = 1UL << 60;
 
+    /// <summary>
+    /// A flag in an operation's code: after the header comes the count of the client's changes that must have executed
+    /// before it (docs/internals/file-protocol.md, "Counted changes").
+    /// </summary>
+    public const FileOp Counted = (FileOp)0x8000;
+
+    /// <summary>A holder that has been recalled loses its delegation if it sends nothing for this long.</summary>
+    public const int SilenceSeconds = 10;
+
+    /// <summary>It loses the delegation after this long in any case.</summary>
+    public const int RecallSeconds = 60;
+
     /// <summary>The argument of a Recall or Return that leaves partial delegations in force.</summary>
     public const byte Selective = 1;
 

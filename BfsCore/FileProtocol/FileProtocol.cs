@@ -140,6 +140,9 @@ public enum FileOp : ushort
 
     /// <summary>Raises the key under which an encrypted directory takes new names.</summary>
     Rekey = 52,
+
+    /// <summary>How many of the client's counted changes have executed. Since version 10.</summary>
+    CountChanges = 53,
 }
 
 /// <summary>The subject of a SetQuota.</summary>
@@ -498,6 +501,9 @@ public enum Errno
 
     /// <summary>Internal: an encrypted file is not as a WriteBlocks expects. Nothing was done.</summary>
     ECHANGED = 604,
+
+    /// <summary>Internal: changes that must precede the operation have not executed. Nothing was done.</summary>
+    EOUTOFTURN = 605,
 }
 
 [EditorBrowsable(EditorBrowsableState.Never)]

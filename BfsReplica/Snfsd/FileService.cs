@@ -97,7 +97,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
     public void StateReplaced() => _replaced?.Invoke();
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) =>
-        ReadRouter.IsReadOnly((FileOp)new WireReader(operation).U16());
+        ReadRouter.IsReadOnly((FileOp)new WireReader(operation).U16() & ~DelegationWire.Counted);
 
     public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
@@ -205,7 +205,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
         var footprint = new Footprint(volume, directories, handles);
         var conflicts = new DelegationConflicts(volume, partial, footprint, reclaimer);
         var delegation = new DelegationOperations(volume, Quotas, times, inodes, reclaimer, partial, conflicts);
-        var sessions = new SessionOperations(volume, handles, reclaimer, delegation, locks);
+        var sessions = new SessionOperations(volume, handles, reclaimer, delegation, locks, space);
         var census = new ClientCensus();
         var ended = new EndedSessions(config, volume, blocks, sessions, census);
         var quotas = new QuotaOperations(volume, handles, space, Quotas, _usage, trees, times);

@@ -63,6 +63,8 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
             FileOp.KeepOpen when caller.Has(Rule.RetainedFiles) => sessions.KeepOpen(ref reader, caller),
             FileOp.ReleaseOrphan => sessions.ReleaseOrphan(ref reader, caller),
             FileOp.ReclaimOrphans => sessions.ReclaimOrphans(ref reader, caller),
+            FileOp.CountChanges when volume.Has(Feature.CountedChanges) && !caller.IsWriteBack =>
+                sessions.CountChanges(caller, ref body),
             FileOp.Statfs => quotas.Statfs(ref reader, ref body),
             FileOp.SetQuota when volume.Has(Feature.Quotas) => quotas.Set(ref reader, caller, ref body),
             FileOp.GetQuotas when volume.Has(Feature.Quotas) => quotas.Get(ref reader, caller, ref body),

@@ -7,6 +7,7 @@ namespace BfsReplica.Snfsd;
 /// Executes a client's request: one operation, or a Changes with up to 64 that the holder of the delegation has already
 /// confirmed to its programs. Each of those gets the time and the inode that the mount predicted. A Changes that
 /// arrives after the delegation has ended is <em>late</em>: its operations fail where they would undo other clients'.
+/// A counted request executes only in its <see cref="ChangeTurn"/>.
 /// </summary>
 internal sealed class RequestExecutor(ClusterConfig config, Volume volume, HandleResolver handles,
     DelegationOperations delegation, DelegationConflicts conflicts, MutationScope mutation, OperationRouter router,
@@ -29,9 +30,26 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         {
             return status;
         }
-        if (isBulk && !IsWrite(op, reader))
+        caller.Turn = ChangeTurn.Read(volume, ref op, ref reader);
+        if (!reader.Ok || (isBulk && !IsWrite(op, reader)))
         {
             return Errno.EINVAL;
+        }
+        status = ExecuteInTurn(op, ref reader, caller, context, ref body);
+        // Two holders that wait for each other must not keep each other's delegations alive.
+        if (!context.ReadOnly && status != Errno.EDELEGATED && volume.Has(Feature.PatientRecalls))
+        {
+            delegation.NoteHeard(caller);
+        }
+        return status;
+    }
+
+    private Errno ExecuteInTurn(FileOp op, ref WireReader reader, scoped in Caller caller,
+        scoped in ExecutionContext context, ref WireWriter body)
+    {
+        if (caller.Turn?.HasCome(volume, op, caller.Client) == false)
+        {
+            return Errno.EOUTOFTURN;
         }
         if (snapshots.Serves(op, reader))
         {
@@ -46,7 +64,7 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         {
             return Errno.EEVICTED;
         }
-        status = Run(op, ref reader, caller, context, ref body);
+        Errno status = Run(op, ref reader, caller, context, ref body);
         if (status == Errno.Ok)
         {
             ended.Readmit(caller.Client);
@@ -86,9 +104,9 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
     }
 
     /// <summary>What a mount needs in order to read.</summary>
-    private static bool IsAllowedWhenSealed(FileOp op) => op is FileOp.Fsync or FileOp.ReclaimOrphans
+    private bool IsAllowedWhenSealed(FileOp op) => op is FileOp.Fsync or FileOp.ReclaimOrphans
         or FileOp.ReleaseOrphan or FileOp.KeepOpen or FileOp.SetLocks or FileOp.Return or FileOp.Recall
-        or FileOp.Changes;
+        or FileOp.Changes || (op == FileOp.CountChanges && volume.Has(Feature.CountedChanges));
 
     private static bool IsWrite(FileOp op, WireReader arguments)
     {
@@ -128,24 +146,35 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
             return Errno.EINVAL;
         }
         bool isLate = before >= (caller.Has(Rule.LateChanges) ? FileLimits.Late : FileLimits.AnyTurn);
-        if (!isLate && !delegation.IsInTurn(before, arguments, caller))
+        if (!isLate && !((caller.Turn is not null || delegation.IsInTurn(before, caller))
+            && delegation.Covers(arguments, caller)))
         {
             return Errno.EAGAIN;
         }
         long baseNanos = isLate ? (long)(before - FileLimits.Late) : long.MaxValue;
         WireWriter start = body;
         body.U64(0);
-        while (BatchedChange.TryRead(ref reader, out BatchedChange change))
+        for (int i = 0; BatchedChange.TryRead(ref reader, out BatchedChange change); i++)
         {
             BfsAssert.That(body.Remaining >= MaxChangeBytes);
-            WriteResult(change, baseNanos, context, ref body);
+            Errno status = WriteResult(change, baseNanos, context, ref body);
+            // Later changes may rely on this one, as the removal of an original does on its copy.
+            if (status != Errno.Ok && caller.Turn is { } turn && (turn.MayFail >> i & 1) == 0)
+            {
+                count = (uint)i;
+                break;
+            }
+        }
+        if (caller.Turn is not null)
+        {
+            ChangeCounts.Add(volume, caller.Client, count);
         }
         start.I64(delegation.BlocksPromised);
         delegation.CountChanges(count, caller);
         return Errno.Ok;
     }
 
-    private void WriteResult(scoped in BatchedChange change, long baseNanos, scoped in ExecutionContext context,
+    private Errno WriteResult(scoped in BatchedChange change, long baseNanos, scoped in ExecutionContext context,
         ref WireWriter body)
     {
         WireWriter head = body;
@@ -159,6 +188,7 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         }
         head.I32((int)status);
         head.U16((ushort)(body.Length - start));
+        return status;
     }
 
     private Errno ExecuteChange(scoped in BatchedChange change, long baseNanos, scoped in ExecutionContext context,

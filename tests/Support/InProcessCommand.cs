@@ -17,7 +17,7 @@ internal static class InProcessCommand
     private static readonly string[] s_commands =
     [
         "administrator", "client", "cluster", "doctor", "fault", "invitation", "mount", "quota", "recover",
-        "recoveries", "replica", "resume", "rewrite", "sessions", "sign", "snapshot", "status", "unmount",
+        "recoveries", "replica", "rewrite", "sessions", "sign", "snapshot", "status", "unmount",
     ];
 
     private static readonly Lazy<(FlowWriter Output, FlowWriter Error)> s_console = new(PrepareProcess);

@@ -31,8 +31,8 @@ internal static class UnmountCommand
             new("--lazy") { Description = "Even if it is in use: open files stay usable until they are closed" };
         Option<bool> stop = new("--stop-started") { Hidden = true };
         var command = new Command("unmount", "Unmount a drive, and return when everything that was written to it is "
-            + "at the replicas. If it is in use, says by which processes. A stale mount whose relay died is cleared. "
-            + "Exits with 1 if the mount has lost changes that it had acknowledged.")
+            + "at the replicas. If they do not answer, it is saved for the next mount. If the drive is in use, says "
+            + "by which processes. A stale mount whose relay died is cleared.")
         {
             mountPoint, cluster, lazy, stop,
         }.WithExamples(OperatingSystem.IsWindows() ? """
@@ -158,6 +158,11 @@ internal static class UnmountCommand
         if (relay.ExitError is { Length: > 0 } error)
         {
             throw new CommandException($"{relay.MountPoint} is unmounted, but {error}");
+        }
+        if (File.Exists(ChangeFile.PathOf(relay.Directory, relay.Client)))
+        {
+            Output.Warn("the replicas have not confirmed the last changes. They are saved in "
+                + $"{relay.Directory.Clients}, and the next mount on this machine sends them");
         }
     }
 }

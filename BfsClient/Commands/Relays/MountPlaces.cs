@@ -34,7 +34,9 @@ internal sealed class MountPlaces(ClusterDirectory directory, ClusterConfig know
         while (true)
         {
             ClientInfo[] usable = ClientKeyFiles.Usable(directory, Members);
-            foreach (ClientInfo client in usable.OrderBy(client => client.Owner is not null))
+            // A client with saved changes goes first, because its mount sends them.
+            foreach (ClientInfo client in usable.OrderBy(client =>
+                (!File.Exists(ChangeFile.PathOf(directory, client.Id)), client.Owner is not null)))
             {
                 if (ProcessLock.TryTake(directory.ClientLock(client.Id)) is { } held)
                 {

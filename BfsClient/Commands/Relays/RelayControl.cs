@@ -5,15 +5,14 @@ using System.Text;
 using System.Text.Json;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
-using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Relays;
 
 /// <summary>
 /// Serves a relay's <see cref="ControlEndpoint"/>: one line of request, one line of answer. It returns statistics,
-/// resumes the mount, unmounts on request, since Dokan allows only administrators to unmount from outside, and forwards
-/// the operations of "bfs snapshot". Those gain no rights here: whoever may connect can read the client's key. Each
-/// request has a thread of its own, so that a slow one delays neither the others nor the drive.
+/// unmounts on request, since Dokan allows only administrators to unmount from outside, and forwards the operations of
+/// "bfs snapshot". Those gain no rights here: whoever may connect can read the client's key. Each request has a thread
+/// of its own, so that a slow one delays neither the others nor the drive.
 /// </summary>
 internal sealed class RelayControl : IDisposable
 {
@@ -21,19 +20,16 @@ internal sealed class RelayControl : IDisposable
     private const string UnmountLazily = "unmount lazily";
     private const string Snapshot = "snapshot";
     private const string Invoke = "invoke";
-    private const string Resume = "resume";
     private const string Late = "late";
     private const int MaxRequestBytes = 32 * 1024;
 
     private static readonly TimeSpan s_connectTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_answerTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_snapshotTimeout = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan s_resumeTimeout = TimeSpan.FromSeconds(30);
 
     private readonly Action<bool, Action<MountResult>> _unmount;
     private readonly Func<Task<RelaySnapshot>> _snapshot;
     private readonly Func<byte[][], CancellationToken, Task<RawReply[]>>? _invoke;
-    private readonly Func<CancellationToken, Task<Errno>>? _resume;
     private readonly IControlListener _listener;
     private int _connections;
     private volatile bool _ends;
@@ -41,10 +37,9 @@ internal sealed class RelayControl : IDisposable
     /// <param name="unmount">Unmounts, lazily or not, and reports the result.</param>
     /// <exception cref="IOException">The endpoint cannot be created.</exception>
     public RelayControl(ControlEndpoint endpoint, Action<bool, Action<MountResult>> unmount,
-        Func<Task<RelaySnapshot>> snapshot, Func<byte[][], CancellationToken, Task<RawReply[]>>? invoke = null,
-        Func<CancellationToken, Task<Errno>>? resume = null)
+        Func<Task<RelaySnapshot>> snapshot, Func<byte[][], CancellationToken, Task<RawReply[]>>? invoke = null)
     {
-        (_unmount, _snapshot, _invoke, _resume) = (unmount, snapshot, invoke, resume);
+        (_unmount, _snapshot, _invoke) = (unmount, snapshot, invoke);
         _listener = endpoint.Listen();
         new Thread(Accept) { IsBackground = true }.Start();
     }
@@ -66,26 +61,6 @@ internal sealed class RelayControl : IDisposable
         catch (UnauthorizedAccessException)
         {
             return "another user mounted the drive: unmount it as that user or as an administrator";
-        }
-    }
-
-    /// <summary>Asks a relay to take changes again after a loss.</summary>
-    /// <returns>An error message; empty on success.</returns>
-    public static string AskToResume(ControlEndpoint endpoint)
-    {
-        using var silent = new CancellationTokenSource(s_resumeTimeout + s_connectTimeout);
-        try
-        {
-            return AskAsync(endpoint, Resume, s_connectTimeout, silent.Token).GetAwaiter().GetResult()
-                ?? "its relay has ended, or is of an earlier release, whose mounts do not become read-only";
-        }
-        catch (Exception e) when (e is TimeoutException or OperationCanceledException)
-        {
-            return "its relay does not answer; is the process stopped?";
-        }
-        catch (UnauthorizedAccessException)
-        {
-            return "another user mounted the drive: run this as that user or as an administrator";
         }
     }
 
@@ -233,10 +208,6 @@ internal sealed class RelayControl : IDisposable
             _unmount(request == UnmountLazily, done.SetResult);
             return done.Task.Result.Error.ReplaceLineEndings(" ");
         }
-        if (request == Resume && _resume is not null)
-        {
-            return AnswerResume();
-        }
         if (request.Split(' ') is [Invoke, var millis, .. var operations])
         {
             return _invoke is not null && int.TryParse(millis, NumberStyles.None, CultureInfo.InvariantCulture,
@@ -245,19 +216,6 @@ internal sealed class RelayControl : IDisposable
         }
         return request == Snapshot && _snapshot() is var taking && taking.Wait(s_snapshotTimeout)
             ? JsonSerializer.Serialize(taking.Result, SnapshotJson.Default.RelaySnapshot) : null;
-    }
-
-    private string AnswerResume()
-    {
-        using var late = new CancellationTokenSource();
-        Task<Errno> resuming = _resume!(late.Token);
-        if (Task.WaitAny([resuming], s_resumeTimeout) < 0)
-        {
-            late.Cancel();
-            return "the replicas do not answer; see bfs status";
-        }
-        return resuming is { IsCompletedSuccessfully: true, Result: Errno.Ok } ? ""
-            : "the replicas refuse it; see client/relay.log, unmount the drive, and mount it again";
     }
 
     private string? Forward(byte[][] operations, int timeoutMillis)

@@ -35,7 +35,7 @@ internal static class RelayProcess
     /// end.</exception>
     public static void Run(RelayPlan plan, ILogger log, Func<int, ClusterConfig> addPlace, Action<ClientId> mounted)
     {
-        // Most of the relay's warnings are the only record of lost changes, so no log level hides them.
+        // The relay's warnings record conflicts and lost locks, so no log level hides them.
         void Warn(string line) => log.LogWarning(TextLogger.Essential, "{Text}", UserText.Of(line));
 
         ClusterConfig config = ClusterFile.Read(plan.Directory.ClusterFile);
@@ -80,12 +80,14 @@ internal static class RelayProcess
                 Users = self.AllowedUids,
                 Rights = self.RootSquash || self.IsLimited || self.IsConfined ? self : null,
                 SilenceSeconds = self.SilenceSeconds,
+                ChangeStore = mount.Snapshot is null ? ChangeFile.Open(plan.Directory, config, client) : null,
                 Key = new(self.PublicKey.ToArray(), signer) { BeforeUnlock = CoreDumps.ExcludeMemory },
             };
             using var relay = new Relay(invoker, loop, options)
             {
                 KeyCounter = signer.Counter,
                 Warn = Warn,
+                NoteConflict = text => ListConflict(plan.Directory, client, text, Warn),
                 Inform = line => log.LogInformation("{Text}", UserText.Of(line)),
             };
             log.LogDebug("client {Client} connects to {Replicas}", client.Value,
@@ -104,6 +106,18 @@ internal static class RelayProcess
             monitor.End();
             RunningRelay.RecordExit(plan.Directory, client, plan.MountPoint, end.Error);
             Check(end);
+        }
+    }
+
+    private static void ListConflict(ClusterDirectory directory, ClientId client, string text, Action<string> warn)
+    {
+        try
+        {
+            ConflictList.Add(directory, client, DateTimeOffset.UtcNow, UserText.Of(text));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            warn($"bfs status will not name that conflict: {e.Message}");
         }
     }
 
@@ -126,11 +140,11 @@ internal static class RelayProcess
         try
         {
             return new RelayControl(ControlEndpoint.Of(directory, client, Environment.ProcessId), relay.RequestUnmount,
-                monitor.SnapshotAsync, relay.InvokeAsync, relay.ResumeAsync);
+                monitor.SnapshotAsync, relay.InvokeAsync);
         }
         catch (IOException e)
         {
-            warn($"bfs top, bfs resume and bfs snapshot cannot reach this mount: {e.Message}");
+            warn($"bfs top and bfs snapshot cannot reach this mount: {e.Message}");
             return null;
         }
     }

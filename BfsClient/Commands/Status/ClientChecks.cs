@@ -1,3 +1,5 @@
+using BfsCore;
+
 namespace BfsClient.Commands.Status;
 
 /// <summary>Whether further clients can join and mount, and whether this machine's mounts work.</summary>
@@ -29,7 +31,8 @@ internal static class ClientChecks
         return found.Or($"{mounted} mounted; {places}");
     }
 
-    public static HealthCheck Mounts(IReadOnlyList<LocalMount>? mounts)
+    /// <param name="unsent">This machine's clients that have saved changes.</param>
+    public static HealthCheck Mounts(IReadOnlyList<LocalMount>? mounts, IReadOnlyList<ClientId> unsent)
     {
         var found = new Findings(CheckNames.Mounts);
         if (mounts is null)
@@ -40,6 +43,11 @@ internal static class ClientChecks
         {
             found.Warn($"the relay of {mount.MountPoint} has died, so every call there fails",
                 $"mount it again, with its options: bfs mount {mount.MountPoint}");
+        }
+        foreach (ClientId client in unsent)
+        {
+            found.Warn($"this machine has saved changes of client {client.Value} that may not be on the drive",
+                "mount the drive, or unmount it and mount it again, to send them");
         }
         return found.Or(mounts.Count switch
         {

@@ -1,4 +1,5 @@
 using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -46,6 +47,12 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>This machine's; null if their relays cannot be examined.</summary>
     public IReadOnlyList<LocalMount>? Mounts { get; init; } = [];
 
+    /// <summary>This machine's clients that have saved changes for their next mount.</summary>
+    public IReadOnlyList<ClientId> Unsent { get; init; } = [];
+
+    /// <summary>Of this machine's mounts, the newest first. They name files, so the dashboard leaves them out.</summary>
+    public IReadOnlyList<ListedConflict> Conflicts { get; init; } = [];
+
     /// <summary>One result for each of <see cref="CheckNames.All"/>.</summary>
     public IReadOnlyList<HealthCheck> Checks =>
     [
@@ -54,7 +61,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         SpaceChecks.Inodes(this), SpaceChecks.Disks(this), ReplicaChecks.Clocks(this), ReplicaChecks.Recovery(this),
         ReplicaChecks.Versions(this), ScrubCheck.Of(this), RedundancyCheck.Of(this), RebuildCheck.Of(this),
         DriveChecks.Snapshots(Drive), DriveChecks.Quotas(Drive), ClientChecks.Clients(this),
-        ClientChecks.Mounts(Mounts), DriveChecks.Seal(Drive),
+        ClientChecks.Mounts(Mounts, Unsent), DriveChecks.Seal(Drive),
     ];
 
     public Redundancy Redundancy => new(this);

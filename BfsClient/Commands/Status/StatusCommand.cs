@@ -88,7 +88,7 @@ internal static class StatusCommand
             console.Write(StatusText.Checks(status));
             console.MarkupLine(StatusText.Headline(status));
             console.MarkupLine(StatusText.Durability(status.Config));
-            foreach (string line in StatusText.Notes(status))
+            foreach (string line in StatusText.Notes(status).Concat(StatusText.Conflicts(status)))
             {
                 console.MarkupLine(line);
             }

@@ -36,7 +36,8 @@ internal static class StatusJson
             redundancy.Census.Layout is { } layout ? NameOf(layout) : null, Chunks(redundancy), drive?.IsSealed,
             Snapshots(drive), drive is null ? null : new(drive.Quotas, drive.FullestQuotaPercent),
             ClientCensus.Of(status),
-            status.Mounts?.Select(mount => new MountJson(mount.MountPoint, mount.IsAlive)).ToArray());
+            status.Mounts?.Select(mount => new MountJson(mount.MountPoint, mount.IsAlive)).ToArray(),
+            [.. status.Conflicts.Select(conflict => new ConflictJson(conflict.Time, conflict.Text))]);
     }
 
     private static SnapshotsJson? Snapshots(DriveState? drive) => drive is null ? null : new(drive.Snapshots,

@@ -9,7 +9,7 @@ internal sealed record ClusterJson(int N, int F, string? Tolerates, string? Cave
     int Primary, bool PrimaryReachable, bool ViewChanging, int? Version, int Health, int FaultsTolerated,
     CheckJson[] Checks, UsageJson? Usage, ChargeJson[] Misbehavior, ClocksJson Clocks, int[] Alarms,
     ReplicaJson[] Replicas, string? Data, ChunksJson Chunks, bool? Sealed, SnapshotsJson? Snapshots, QuotasJson? Quotas,
-    ClientCensus Clients, MountJson[]? Mounts);
+    ClientCensus Clients, MountJson[]? Mounts, ConflictJson[] Conflicts);
 
 internal sealed record SnapshotsJson(long Count, long Bytes, double? NewestSecondsAgo, double? PeriodSeconds,
     bool Overdue);
@@ -17,6 +17,8 @@ internal sealed record SnapshotsJson(long Count, long Bytes, double? NewestSecon
 internal sealed record QuotasJson(long Count, long FullestPercent);
 
 internal sealed record MountJson(string MountPoint, bool Alive);
+
+internal sealed record ConflictJson(DateTimeOffset Time, string Text);
 
 internal sealed record ChunksJson(long? Bytes, int DataFragments, long? DegradedBytes, double? DegradedSeconds,
     long? LostBytes, int? FaultsTolerated);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -62,6 +63,8 @@ internal static class StatusSample
             Figures = [.. samples.Select(s => s.Figures)],
             Monitors = monitors,
             Mounts = LocalMount.All(directory, config),
+            Unsent = ChangeFile.Owners(directory),
+            Conflicts = ConflictList.Recent(directory, DateTimeOffset.UtcNow),
             Misbehavior = misbehavior.GetAwaiter().GetResult(),
             Links = links.GetAwaiter().GetResult(),
             Clocks = new ClockSkew(config, clocks.GetAwaiter().GetResult()),

@@ -1,4 +1,5 @@
 using System.Globalization;
+using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -155,6 +156,21 @@ internal static class StatusText
         .. Layout(status), .. status.Misbehavior.Notes.Select(UserText.Markup), .. ViewChanges(status),
         .. Scrubbing(status), .. Network(status),
     ];
+
+    /// <summary>The newest conflicts of this machine's mounts.</summary>
+    public static IEnumerable<string> Conflicts(ClusterStatus status)
+    {
+        const int maxShown = 10;
+        foreach (ListedConflict conflict in status.Conflicts.Take(maxShown))
+        {
+            yield return string.Create(CultureInfo.InvariantCulture,
+                $"[yellow]conflict[/] on {conflict.Time.ToLocalTime():MMM d, HH:mm}: {UserText.Markup(conflict.Text)}");
+        }
+        if (status.Conflicts.Count > maxShown)
+        {
+            yield return $"{status.Conflicts.Count - maxShown} earlier conflicts of this week are in bfs status --json";
+        }
+    }
 
     public static string Durability(ClusterConfig config) => config.Durability == BfsCore.Durability.Disk
         ? "fsync returns when the data is on disks"

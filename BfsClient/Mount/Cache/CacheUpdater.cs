@@ -10,9 +10,6 @@ namespace BfsClient.Mount.Cache;
 /// <param name="Second">The directory that it names second, if that is another.</param>
 internal readonly record struct PendingMutation(CachedInode First, CachedInode? Second, CacheStamp Stamp);
 
-/// <summary>The files whose names a rename has changed, where the cache knows them; zero otherwise.</summary>
-internal readonly record struct RenamedFiles(FileHandle Moved, FileHandle Exchanged);
-
 /// <summary>Applies this mount's writes and mutations to the cache, or invalidates what they leave unknown.</summary>
 internal sealed class CacheUpdater(ClientCache cache)
 {
@@ -99,7 +96,7 @@ internal sealed class CacheUpdater(ClientCache cache)
     }
 
     /// <param name="isLeased">The lease covers the mutation's result.</param>
-    public RenamedFiles End(in PendingMutation pending, Mutation mutation, Errno status, bool isLeased)
+    public void End(in PendingMutation pending, Mutation mutation, Errno status, bool isLeased)
     {
         long number = _inodes.NextMutation();
         Updates.Post(default);
@@ -118,7 +115,7 @@ internal sealed class CacheUpdater(ClientCache cache)
             // Nothing changed. A program that keeps retrying must not keep the directory uncached for others.
             first.EndUnchanged(number);
             second?.EndUnchanged(number);
-            return default;
+            return;
         }
         if (status == Errno.Ok && mutation.Reshapes)
         {
@@ -131,14 +128,14 @@ internal sealed class CacheUpdater(ClientCache cache)
         if (status != Errno.Ok)
         {
             _data.Invalidate(first);
-            return default;
+            return;
         }
         cache.Access.NoteAccepted(mutation.Credentials.Uid);
         if (mutation.Credentials.Uid == 0 && RequiresUnsquashedRoot(mutation))
         {
             cache.Access.NoteRootUnsquashed();
         }
-        return Apply(mutation, pending, isLeased, firstDentries, secondDentries);
+        Apply(mutation, pending, isLeased, firstDentries, secondDentries);
     }
 
     /// <summary>Whether a successful mutation by root would have failed, or differed, for a squashed root.</summary>
@@ -171,7 +168,7 @@ internal sealed class CacheUpdater(ClientCache cache)
 
     /// <summary>Updates dentries, and the inodes behind them, after a successful mutation.</summary>
     /// <param name="first">The dentries of the directory that it names first, if cached; likewise the second.</param>
-    private RenamedFiles Apply(Mutation mutation, in PendingMutation pending, bool isLeased, DentryCache? first,
+    private void Apply(Mutation mutation, in PendingMutation pending, bool isLeased, DentryCache? first,
         DentryCache? second)
     {
         MutationResult result = mutation.Result;
@@ -194,7 +191,8 @@ internal sealed class CacheUpdater(ClientCache cache)
                 _inodes.SetDentry(first, remove.Name, default);
                 break;
             case RenameMutation rename:
-                return ApplyRename(rename, pending, first, second, time);
+                ApplyRename(rename, pending, first, second, time);
+                break;
             case LinkMutation link:
                 _orphans.Remove(link.File);
                 _inodes.SetDentry(second, link.Name, link.File);
@@ -212,7 +210,6 @@ internal sealed class CacheUpdater(ClientCache cache)
                 Invalidate(pending.First);
                 break;
         }
-        return default;
     }
 
     /// <summary>Caches the new inode, unless a call that has found it since has mutated it.</summary>
@@ -255,7 +252,7 @@ internal sealed class CacheUpdater(ClientCache cache)
         }
     }
 
-    private RenamedFiles ApplyRename(RenameMutation rename, in PendingMutation pending, DentryCache? from,
+    private void ApplyRename(RenameMutation rename, in PendingMutation pending, DentryCache? from,
         DentryCache? to, ChangeTime time)
     {
         if ((rename.Flags & RenameFlags.Whiteout) != 0 || from is null || to is null
@@ -264,12 +261,12 @@ internal sealed class CacheUpdater(ClientCache cache)
         {
             // Some inode has a new change time, and the result does not say which.
             InvalidateAllExcept(pending);
-            return default;
+            return;
         }
         if (moved == replaced)
         {
             // Both names of one file stay.
-            return default;
+            return;
         }
         FileHandle exchanged = (rename.Flags & RenameFlags.Exchange) != 0 ? replaced : default;
         _inodes.SetDentry(from, rename.Name, exchanged);
@@ -279,7 +276,6 @@ internal sealed class CacheUpdater(ClientCache cache)
         {
             UpdateLinks(exchanged, links: 0, time);
         }
-        return new RenamedFiles(moved, exchanged);
     }
 
     private void Invalidate(CachedInode inode)

@@ -127,9 +127,8 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
         _cold.Clear();
     }
 
-    public PathSnapshot SnapshotPaths() => new(_inodes.Values, DecryptName);
-
-    public NameDecryption? DecryptName { get; set; }
+    /// <inheritdoc cref="PathSnapshot(IEnumerable{CachedInode}, FileHandle)" path="/param"/>
+    public PathSnapshot SnapshotPaths(FileHandle top) => new(_inodes.Values, top);
 
     private static int MaxFilesFor(int maxInodes) =>
         (int)Math.Clamp(s_filesForMemory, maxInodes, (long)ColdPerInode * maxInodes);

@@ -3,10 +3,12 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Cache;
 
-/// <returns>Null if the name cannot be decrypted.</returns>
-internal delegate byte[]? NameDecryption(FileHandle directory, EncryptionMark mark, ReadOnlyMemory<byte> stored);
+/// <summary>One name of a path.</summary>
+/// <param name="Mark">Of the directory.</param>
+/// <param name="Name">As it is stored; empty if unknown.</param>
+internal sealed record PathStep(FileHandle Directory, EncryptionMark Mark, byte[] Name);
 
-/// <summary>The paths at which this mount last saw files, for the log. They may be stale.</summary>
+/// <summary>The paths at which this mount last saw files, for conflict files. They may be stale.</summary>
 internal sealed class PathSnapshot
 {
     /// <summary>Deeper paths lose their beginning.</summary>
@@ -19,11 +21,12 @@ internal sealed class PathSnapshot
         new(HandleComparer.Instance);
 
     private readonly Dictionary<ulong, EncryptionMark> _marks = new(HandleComparer.Instance);
-    private readonly NameDecryption? _decrypt;
+    private readonly FileHandle _top;
 
-    public PathSnapshot(IEnumerable<CachedInode> files, NameDecryption? decrypt = null)
+    /// <param name="top">The directory that is mounted.</param>
+    public PathSnapshot(IEnumerable<CachedInode> files, FileHandle top)
     {
-        _decrypt = decrypt;
+        _top = top;
         int left = MaxDentries;
         foreach (CachedInode file in files)
         {
@@ -47,28 +50,38 @@ internal sealed class PathSnapshot
         }
     }
 
-    /// <summary>A path from the root of the drive.</summary>
-    /// <param name="name">An entry of the directory; empty for the path of the file itself.</param>
-    public string PathOf(FileHandle file, ReadOnlySpan<byte> name = default)
+    /// <summary>The steps to a file, the last one first.</summary>
+    /// <param name="mark">The file's.</param>
+    public PathStep[] StepsTo(FileHandle file, in EncryptionMark mark) =>
+        _parents.TryGetValue(file.Packed, out (ulong Parent, ReadOnlyMemory<byte> Name) place)
+            ? StepsTo(FileHandle.Unpack(place.Parent), place.Name.ToArray(), mark) : [StepFromTop(mark)];
+
+    /// <summary>The steps to a name, the last one first. They reach a top even if the way there is unknown.</summary>
+    /// <param name="mark">Of any file in the same encrypted directory.</param>
+    public PathStep[] StepsTo(FileHandle directory, byte[] name, in EncryptionMark mark)
     {
-        List<string> names = name.Length > 0 ? [TextOf(file.Packed, name.ToArray())] : [];
-        ulong at = file.Packed;
-        while (at != FileHandle.Root.Packed && names.Count < MaxDepth
+        List<PathStep> steps = [StepIn(directory.Packed, name)];
+        ulong at = directory.Packed;
+        while (at != FileHandle.Root.Packed && steps.Count < MaxDepth
             && _parents.TryGetValue(at, out (ulong Parent, ReadOnlyMemory<byte> Name) place))
         {
-            names.Add(TextOf(place.Parent, place.Name));
+            steps.Add(StepIn(place.Parent, place.Name.ToArray()));
             at = place.Parent;
         }
-        if (at != FileHandle.Root.Packed)
+        PathStep top = StepFromTop(mark);
+        if (!steps.Exists(step => step.Directory == top.Directory))
         {
-            names.Add(names.Count == 0 ? $"inode {file.Inode}" : "...");
+            steps.Add(top);
         }
-        names.Reverse();
-        return (at == FileHandle.Root.Packed ? "/" : "") + string.Join('/', names);
+        return [.. steps];
     }
 
-    private string TextOf(ulong directory, ReadOnlyMemory<byte> name) =>
-        _marks.TryGetValue(directory, out EncryptionMark mark)
-        && _decrypt?.Invoke(FileHandle.Unpack(directory), mark, name) is { } plain
-            ? PrintableName.Of(plain) : PrintableName.Of(name.Span);
+    private PathStep StepIn(ulong directory, byte[] name) =>
+        new(FileHandle.Unpack(directory), _marks.GetValueOrDefault(directory), name);
+
+    /// <summary>The top for an encrypted file is the directory that has its keyring.</summary>
+    private PathStep StepFromTop(EncryptionMark mark) => StepIn(_marks
+        .Where(known => known.Value.IsRoot && known.Value.SharesKeysWith(mark)
+            && !FileHandle.Unpack(known.Key).IsOfSnapshot())
+        .Select(known => known.Key).FirstOrDefault(_top.Packed), []);
 }

@@ -30,9 +30,6 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     // The lease's stamp when a break was last posted. The lease also expires while nothing is received.
     private long _postedStamp;
 
-    // The client is processing a reply: operations queue until it is done.
-    private bool _isReportingRollback;
-
     /// <param name="transport">A client's transport; not owned.</param>
     /// <param name="timeoutMicros">After this an operation fails with EIO; 0: no timeout.</param>
     public ClusterInvoker(EventLoop loop, ClusterConfig config, ClientId id, UdpTransport transport,
@@ -48,7 +45,6 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         _chunkHost = new LoopChunkHost(loop, transport, Environment.ProcessorCount);
         Chunks = config.Mode == ClusterMode.Bft
             ? new ChunkClient(_client, config, _chunkHost, new SystemEntropy()) : null;
-        _client.OperationsLost = ReportRollback;
         _client.Lease.MayWaive = DelegationWire.SignalsNoRecall;
         _client.Start(loop.Now);
         loop.AddReader(transport.Descriptor, () => transport.Receive(this));
@@ -69,9 +65,6 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         get => _client.MembersChanged;
         set => _client.MembersChanged = value;
     }
-
-    /// <inheritdoc cref="BftClient.OperationsLost"/>
-    internal EventQueue<Unit> Rollbacks { get; } = new();
 
     /// <summary>Null in a cluster that never has chunks.</summary>
     internal ChunkClient? Chunks { get; }
@@ -184,7 +177,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
 
     private protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
         ReadOnlySpan<Digest> blocks) =>
-        !_isReportingRollback && Failure is null && _client.TryInvoke(operation, kind, tag, blocks);
+        Failure is null && _client.TryInvoke(operation, kind, tag, blocks);
 
     /// <summary>Bulk operations are hashed in parallel, while the loop serves other calls.</summary>
     private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) =>
@@ -199,12 +192,5 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         Failure = KeyWatch.Explain(_client.Id, _client.KeyCounter, counter);
         GiveUp();
         Supersessions.Post(counter);
-    }
-
-    private void ReportRollback()
-    {
-        _isReportingRollback = true;
-        Rollbacks.Post(default);
-        _isReportingRollback = false;
     }
 }

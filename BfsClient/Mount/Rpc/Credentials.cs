@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Rpc;
@@ -11,6 +12,15 @@ internal readonly record struct Credentials(uint Uid, uint Gid, uint[] Groups)
 
     /// <summary>The size of an operation's header.</summary>
     public int EncodedBytes => HeadBytes + (Groups.Length * sizeof(uint));
+
+    /// <summary>Reads the header of an operation that this mount has encoded.</summary>
+    public static Credentials Read(scoped ref WireReader reader, out FileOp op)
+    {
+        op = (FileOp)reader.U16();
+        int groups = reader.U16();
+        return new Credentials(reader.U32(), reader.U32(),
+            MemoryMarshal.Cast<byte, uint>(reader.Bytes(groups * sizeof(uint))).ToArray());
+    }
 
     public void Write(ref WireWriter writer, FileOp op)
     {

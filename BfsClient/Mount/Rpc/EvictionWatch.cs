@@ -4,8 +4,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>
-/// Fails every operation with EIO once the replicas have said that this mount is evicted. It sends nothing more, since
-/// the recovery from a rollback would begin a new session for programs that still believe in their locks.
+/// Fails every operation with EIO once the replicas have said that this mount is evicted. It sends nothing more.
 /// </summary>
 internal sealed class EvictionWatch(IRpcInvoker inner) : IRpcInvoker
 {

@@ -37,17 +37,17 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     /// <summary>The fencing token of the locks that it relies on; zero if none.</summary>
     public LockFence Fence { get; set; }
 
-    /// <summary>It removes or moves a name, or replaces data; judged by the file's size when it began.</summary>
-    public bool IsDestructive { get; set; }
-
-    /// <summary>How many of its mount's losses were accepted when it began.</summary>
-    public long AcceptedLosses { get; set; }
+    /// <summary>The conflict file that takes the place of <see cref="File"/>; zero if none does.</summary>
+    public virtual FileHandle ConflictFile => default;
 
     /// <summary>An upper bound.</summary>
     public int EncodedBytes => HeadBytes + ArgumentBytes;
 
     /// <summary>The size of the header and the first handle.</summary>
-    public int HeadBytes => Credentials.EncodedBytes + (Fence == default ? 0 : FenceBytes) + FileHandle.SizeBytes;
+    public int HeadBytes => Credentials.EncodedBytes + (IsFenced ? FenceBytes : 0) + FileHandle.SizeBytes;
+
+    /// <summary>The locks are on the original, not on its conflict file.</summary>
+    private bool IsFenced => Fence != default && ConflictFile == default;
 
     protected abstract int ArgumentBytes { get; }
 
@@ -61,13 +61,13 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
 
     public void WriteHead(ref WireWriter writer)
     {
-        Credentials.Write(ref writer, Fence == default ? Op : FileOp.Fenced);
-        if (Fence != default)
+        Credentials.Write(ref writer, IsFenced ? FileOp.Fenced : Op);
+        if (IsFenced)
         {
             Fence.Write(ref writer);
             writer.U16((ushort)Op);
         }
-        writer.Handle(File);
+        writer.Handle(ConflictFile == default ? File : ConflictFile);
     }
 
     /// <summary>The encoded operation, valid until the buffer is reused.</summary>

@@ -13,8 +13,8 @@ internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func
     Action<TimeSpan, Action> after) : IRpcInvoker
 {
     /// <summary>
-    /// Longer than a holder may take. An operation that is still refused then loses the race against new grants, and
-    /// recalls all delegations, which suspends grants.
+    /// Longer than a holder usually takes. An operation that is still refused may be losing the race against new
+    /// grants, so it recalls all delegations, which suspends grants.
     /// </summary>
     private const long StarvedMicros = 3_000_000;
 

@@ -1,4 +1,6 @@
 using BfsCore;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;
 
@@ -7,4 +9,12 @@ internal sealed record ClientKey(byte[] PublicKey, ISigner Signer)
 {
     /// <summary>Is called before the mount gets a directory's keys.</summary>
     public Action? BeforeUnlock { get; init; }
+
+    /// <param name="root">The mark of the directory that has the keyring.</param>
+    /// <returns>Null without a grant, or if the keyring is not authentic.</returns>
+    public KeyChain? Unlock(Keyring keyring, in EncryptionMark root)
+    {
+        BeforeUnlock?.Invoke();
+        return keyring.Open(root, PublicKey, Signer);
+    }
 }

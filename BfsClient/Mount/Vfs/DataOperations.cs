@@ -6,7 +6,7 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads through the data cache, and writes into it and into the write buffer.</summary>
 internal sealed class DataOperations(MountStackOptions options, ClientCache cache, CacheUpdater updater,
-    WriteBuffer writes, LockLeases leases, ChunkedFileReader reader, LossGuard guard)
+    WriteBuffer writes, LockLeases leases, ChunkedFileReader reader)
 {
     /// <inheritdoc cref="FileOperations.ReadAsync"/>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
@@ -28,14 +28,6 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
 
     /// <inheritdoc cref="FileOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends, bool mayContinue) =>
-        guard.IsReadOnly ? new(Errno.EROFS) : BufferAsync(file, offset, data, keepSetId, appends, mayContinue);
-
-    /// <inheritdoc cref="FileOperations.WritePagesAsync"/>
-    public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
-        BufferAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
-
-    private ValueTask<Errno> BufferAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends, bool mayContinue)
     {
         OpenInode inode = file.Inode;

@@ -57,7 +57,7 @@ internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffe
         {
             work.Start(RefreshAsync(file.Opener, tree, file.Handle));
         }
-        return contents.WritePagesAsync(file, offset, data, keepSetId);
+        return contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
     }
 
     private async ValueTask RefreshAsync(Credentials cred, EncryptedTree tree, FileHandle file)

@@ -62,8 +62,20 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// The open file through which the size is changed; then its opener's credentials apply.
     /// </param>
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Caller caller, FileHandle file, in AttributeChange change,
-        OpenFile? through = null) =>
-        encrypted.Ranges.SetAttrAsync(through?.Opener ?? credentials.Of(caller), file, change, caller.Call);
+        OpenFile? through = null) => through is not null && through.ConflictFile != default
+            ? SetAttrOfConflictFileAsync(caller, through, change)
+            : encrypted.Ranges.SetAttrAsync(through?.Opener ?? credentials.Of(caller), file, change, caller.Call);
+
+    /// <summary>The kernel knows only the original, so it gets the original's attributes.</summary>
+    private async ValueTask<Outcome<FileAttributes>> SetAttrOfConflictFileAsync(Caller caller, OpenFile file,
+        AttributeChange change)
+    {
+        // This waits for the file's buffered writes.
+        Outcome<FileAttributes> original = await GetAttrAsync(caller, file.Handle);
+        Outcome<FileAttributes> changed =
+            await encrypted.Ranges.SetAttrAsync(file.Opener, file.ConflictFile, change, caller.Call);
+        return changed.Failed ? changed : original;
+    }
 
     /// <param name="mask">Read 4, write 2, execute 1.</param>
     public ValueTask<Errno> AccessAsync(in Caller caller, FileHandle file, uint mask) =>
@@ -202,13 +214,10 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
         file.Mark.Exists ? encrypted.Data.WriteAsync(file, offset, data, keepSetId, appends, mayContinue, call)
             : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
 
-    /// <summary>
-    /// Takes dirty pages of a memory map. The program's stores have succeeded, and it may have closed the file, so a
-    /// mount that a loss has made read-only does not refuse them, but counts them as lost.
-    /// </summary>
+    /// <summary>Takes dirty pages of a memory map, whose stores have succeeded already.</summary>
     public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
         file.Mark.Exists ? encrypted.Data.WritePagesAsync(file, offset, data, keepSetId)
-            : contents.WritePagesAsync(file, offset, data, keepSetId);
+            : contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
 
     /// <summary>
     /// A server-side copy. Returns the bytes copied, 0 at the end of the source. After EOPNOTSUPP the caller must read

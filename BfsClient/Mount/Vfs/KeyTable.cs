@@ -60,10 +60,6 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         return tree.Mark.IsAlike(mark) ? tree.NoteRoot(root) : null;
     }
 
-    /// <summary>A name for the log, with the keys that are at hand; null if there are none.</summary>
-    public byte[]? DecryptName(FileHandle directory, EncryptionMark mark, ReadOnlyMemory<byte> stored) =>
-        _trees.GetValueOrDefault(mark.Keyring)?.KeysFor(directory)?.DecryptName(mark, stored.Span);
-
     /// <summary>Whether <see cref="RefreshAsync"/> would send nothing for a live file.</summary>
     public bool IsCurrent(EncryptedTree tree)
     {
@@ -167,8 +163,7 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         }
         if (own is not null && !keyring.Failed && keyring.Value.Grants(own.PublicKey))
         {
-            own.BeforeUnlock?.Invoke();
-            if (keyring.Value.Open(tree.Mark, own.PublicKey, own.Signer) is { } keys)
+            if (own.Unlock(keyring.Value, tree.Mark) is { } keys)
             {
                 Errno status = await UnlockDurablyAsync(cred, root, keys, call);
                 return status == Errno.EAGAIN ? await LoadAsync(cred, tree, root, call) : status;

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -5,10 +6,11 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Turns acknowledged mutations that were lost into EIO. Programs that have the file open get it from their next close
-/// and fsync; otherwise the next one that syncs the file or opens it for writing does.
+/// Tells programs and the kernel of acknowledged mutations that did not reach their file. Those in a conflict file are
+/// no error. Those that are not on the drive at all give EIO: programs that have the file open get it from their next
+/// close and fsync; otherwise the next one that syncs the file or opens it for writing does.
 /// </summary>
-internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontEndEvents frontEnd, LossLog log)
+internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontEndEvents frontEnd, BackgroundWork work)
 {
     // The mutation counter after the last misprediction.
     private long _invalidatedAt = -1;
@@ -54,12 +56,22 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
         }
     }
 
-    public void OnMisprediction(LostMutation? lost)
+    public void OnConflict(Conflict conflict)
     {
-        NoteMisprediction(lost?.File);
-        if (lost is { } mutation)
+        if (conflict.Resolution == Resolution.Saved)
         {
-            log.Note(mutation);
+            NoteLoss(conflict.File);
+        }
+        else if (conflict.Copy != default)
+        {
+            open.Find(conflict.File)?.NoteConflict(conflict.Copy);
+        }
+        if (conflict.File != default)
+        {
+            InvalidatePages(conflict.File);
         }
     }
+
+    /// <summary>The kernel's pages of a file have writes that the file has not got.</summary>
+    public void InvalidatePages(FileHandle file) => work.Start(frontEnd.Invalidations.PostAsync([file]));
 }

@@ -45,7 +45,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
     }
 
     /// <summary>Frees what this client's earlier session has held, and has the session noted.</summary>
-    public async ValueTask<Errno> ReclaimAsync()
+    private async ValueTask<Errno> ReclaimAsync()
     {
         Errno status;
         do
@@ -56,7 +56,6 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             status = await rpc.ControlAsync(buffer.Written(writer), Delivery.Normal);
         }
         while (status == Errno.EAGAIN);
-        syncer.NoteUnsynced(UnsyncedKind.Mounting, FileHandle.Root);
         return status;
     }
 

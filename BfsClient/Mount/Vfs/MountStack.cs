@@ -18,9 +18,8 @@ internal sealed class MountStack
     private readonly WriteBuffer _writes;
     private readonly OpenInodeTable _open;
     private readonly MountSession _session;
-    private readonly LossLog _log;
-    private readonly LossGuard _guard;
-    private readonly Credentials _self;
+    private readonly MutationQueue _queue;
+    private readonly bool _isLive;
 
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action on the loop's thread after a delay.</param>
@@ -33,26 +32,30 @@ internal sealed class MountStack
             // It changes nothing, so it has nothing to predict or to lose.
             SnapshotLease lease = new(invoker, nowMicros);
             invoker = lease;
-            options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false, Rollbacks = null };
+            options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false };
         }
-        Credentials self = _self = new(options.Self.Uid, options.Self.Gid, []);
+        Credentials self = new(options.Self.Uid, options.Self.Gid, []);
         EvictionWatch eviction = new(invoker);
-        RpcClient rpc = new(_recalls = new RecallingInvoker(eviction, self, nowMicros, after));
+        _recalls = new RecallingInvoker(eviction, self, nowMicros, after);
+        KeptChanges kept = new();
+        RpcClient rpc = new(new DurableInvoker(_recalls, kept));
+        _isLive = options.Snapshot is null;
 
         Validity validity = new(options.Lease, options.Strict ? 0 : options.AttributeMicros, nowMicros);
         ClientCache cache = Cache = new(validity, new FailureLog(warn), options.MaxInodes, options.MaxDataBytes);
         Updater = new CacheUpdater(cache);
 
-        MutationQueue queue = new(rpc, self, after);
-        _guard = queue.Guard;
+        ConflictResolver conflicts =
+            new(new ConflictFiles(_recalls, (keyring, root) => options.Key?.Unlock(keyring, root), options.Host));
+        LateDelivery late = new(_recalls, self, () => cache.Inodes.SnapshotPaths(Root), conflicts, options.ChangeStore);
+        MutationQueue queue = _queue = new(_recalls, self, kept, late, nowMicros, after);
         OrderedRpc ordered = Ordered = new(rpc, queue, cache.Inodes);
         Delegation? delegation =
             options.UsesDelegation ? new(rpc, options.Lease!, self, queue, cache.Inodes, nowMicros, after) : null;
         QuotaBudget budget = new(ordered, self, nowMicros, options.Rights);
-        Syncer = new Syncer(rpc, queue, delegation?.Extent, self, options.Rollbacks is null ? null : new UnsyncedLog(),
-            after);
-        Mutator mutator = Mutator = new(rpc, cache, Updater, queue, budget, Syncer, delegation, options.Rights);
-        LockLeases leases = new(ordered, cache.Data, mutator, Syncer, delegation, options.HasDelegation, nowMicros);
+        Syncer = new Syncer(rpc, queue, kept, delegation?.Extent, self, after);
+        Mutator mutator = Mutator = new(rpc, cache, Updater, queue, budget, delegation, options.Rights);
+        LockLeases leases = new(ordered, cache.Data, mutator, delegation, options.HasDelegation, nowMicros);
         ChunkWriter? chunks = options.Chunks is null ? null
             : new(options.Chunks, rpc, self, _work, options.SoftTimeoutMicros, nowMicros, after);
         Prefetcher prefetcher = new(cache);
@@ -67,22 +70,19 @@ internal sealed class MountStack
         KeyTable keys = new(options.Key, ordered, cache, Syncer, InodeReader, marks, nowMicros, warn);
         StoredNames storedNames = new(keys, mutator, DirectoryReader);
         BlockReader blocks = new(cache, keys, reader);
-        cache.Inodes.DecryptName = keys.DecryptName;
         _writes = new WriteBuffer(Updater, leases, new LargeWrites(leases, options.CarriesBulk, chunks),
             new PatchWriter(Updater, leases, blocks, after), _work, after);
         _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, marks, storedNames, self,
             options, after);
 
         FrontEndEvents events = new(Updater.Updates);
-        LossLog log = _log = new(warn);
+        LossLog log = new(warn);
         _open = new OpenInodeTable(cache.Inodes, mutator, events, self, _work);
-        Losses = new LossTracker(cache.Inodes, _open, events, log);
+        Losses = new LossTracker(cache.Inodes, _open, events, _work);
         LockRenewer = new LockRenewer(leases, _writes, _open, events, _work, after);
         LockManager locks = new(ordered, cache.Data, leases, LockRenewer, _writes, events, log, _work, after);
         Heartbeat heartbeat = new(ordered, _open, leases, LockRenewer, self, _work, nowMicros, after);
         OpenFiles files = new(_writes, _open, Losses.Unreported, locks, LockRenewer, _work);
-        RollbackRecovery recovery =
-            new(mutator, Syncer, leases, _open, files, Losses, heartbeat, _session, events, log, self, _work);
 
         PendingRemovals removals = new();
         ListingOperations listings = new(cache, InodeReader, DirectoryReader, _open);
@@ -93,7 +93,7 @@ internal sealed class MountStack
         SeekOperations seeks = new(ordered, _writes, attributes, nowMicros);
         XattrOperations xattrs = new(ordered, cache, mutator, leases, _writes, _open, attributes);
         NameOperations names = new(options, cache, mutator, _open, removals, attributes);
-        DataOperations contents = new(options, cache, Updater, _writes, leases, reader, _guard);
+        DataOperations contents = new(options, cache, Updater, _writes, leases, reader);
         RangeOperations ranges = new(_writes, _open, attributes, seeks);
 
         BufferedEntropy nonces = new(options.Entropy);
@@ -110,19 +110,27 @@ internal sealed class MountStack
             heartbeat, locks, attributes, xattrs, files, opens, contents, seeks, ranges,
             new QuotaOperations(ordered, mutator, files, opens, listings, attributes),
             new RewriteOperations(options, rpc, ordered, leases, _writes, chunks, InodeReader, reader, events),
-            new SyncOperations(options, cache.Inodes, Syncer, _writes, Losses.Unreported, locks, recovery, _session,
-                self), encrypted, events);
+            new SyncOperations(options, Syncer, _writes, Losses.Unreported, locks, _session, self), encrypted, events);
         Snapshots = new SnapshotOperations(rpc, ordered, _writes, options.Chunks);
 
         EventPump.Drain(_writes.Completions, _open.OnWriteCompleted);
-        EventPump.Drain(mutator.UnpredictedOrphans, file => _open.NoteOrphan(file, self));
-        EventPump.Drain(mutator.Mispredictions, Losses.OnMisprediction);
-        EventPump.Drain(leases.Losses, locks.OnLocksLost);
-        EventPump.Drain(eviction.Evictions, _ =>
+        EventPump.Drain(mutator.Mispredictions, _ => Losses.NoteMisprediction(lost: null));
+        EventPump.Drain(mutator.DivertedWrites, Losses.InvalidatePages);
+        EventPump.Drain(conflicts.Conflicts, conflict =>
         {
-            _guard.NoteEviction();
-            log.NoteEviction();
+            Losses.OnConflict(conflict);
+            log.Note(conflict);
+            Conflicts.Post(conflict);
         });
+        EventPump.Drain(late.Replays, log.NoteReplay);
+        EventPump.Drain(late.Resumptions, changes =>
+        {
+            cache.Inodes.InvalidateAll();
+            log.NoteResumption(changes);
+        });
+        EventPump.Drain(late.StoreFailures, log.NoteStoreFailure);
+        EventPump.Drain(leases.Losses, locks.OnLocksLost);
+        EventPump.Drain(eviction.Evictions, _ => log.NoteEviction());
         if (chunks is not null)
         {
             EventPump.Drain(chunks.Reservations, _ => _writes.OnReserved());
@@ -131,11 +139,6 @@ internal sealed class MountStack
         {
             EventPump.Serve(delegation.Returns, _ => LockRenewer.PrepareDelegationReturnAsync());
             EventPump.Drain(delegation.Revocations, _ => log.NoteRevocation());
-            EventPump.Drain(queue.Guard.Stops, _ => log.NoteStop());
-        }
-        if (options.Rollbacks is { } rollbacks)
-        {
-            EventPump.Drain(rollbacks, _ => recovery.OnRollback());
         }
     }
 
@@ -167,10 +170,8 @@ internal sealed class MountStack
 
     public long FailedWrites => _writes.Failures;
 
-    public long LostMutations => _log.LostMutations;
-
-    /// <summary>It has lost a change, and was not resumed since.</summary>
-    public bool IsStopped => _guard.IsReadOnly;
+    /// <summary>Posts each late change that could not execute as it was acknowledged.</summary>
+    public EventQueue<Conflict> Conflicts { get; } = new();
 
     /// <summary>How many inodes are open or dirty.</summary>
     public int OpenInodes => _open.Count;
@@ -184,26 +185,20 @@ internal sealed class MountStack
     public FileLock? FindLocalConflict(FileHandle file, FileLock wanted) =>
         _open.Find(file)?.Locked?.Locks.FindConflict(wanted);
 
-    public ValueTask<Errno> StartAsync() => _session.StartAsync();
-
-    /// <summary>Ends the read-only state that follows a lost change.</summary>
-    /// <param name="call">Once it is interrupted, the mount stays as it is.</param>
-    public async ValueTask<Errno> ResumeAsync(CallToken call)
+    /// <summary>Starts the session, and delivers the changes that an earlier mount has saved.</summary>
+    /// <inheritdoc cref="MountSession.StartAsync" path="/returns"/>
+    public async ValueTask<Errno> StartAsync()
     {
-        if (!IsStopped)
+        Errno status = await _session.StartAsync();
+        if (status == Errno.Ok && _isLive)
         {
-            return Errno.Ok;
-        }
-        // Buffered data may rely on the lost change. Its errors go to its writers.
-        _ = await _writes.FlushAllAsync(own: null);
-        Errno status = await Syncer.SyncAsync(_self, FileHandle.Root);
-        if (status == Errno.Ok && !call.Interrupted)
-        {
-            _guard.Accept();
-            _log.NoteResumption();
+            await _queue.OpenAsync();
         }
         return status;
     }
+
+    /// <inheritdoc cref="MutationQueue.SaveUndelivered"/>
+    public int SaveUndelivered() => _queue.SaveUndelivered();
 
     public ValueTask CloseAsync() => Mutator.CloseAsync();
 }

@@ -1,6 +1,6 @@
-using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Chunks;
@@ -25,8 +25,11 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>Requests the delegation, and predicts results under it. Needs <see cref="Lease"/>.</summary>
     public bool UsesDelegation { get; init; }
 
-    /// <summary>Reports power failures that have undone operations; null if nothing does.</summary>
-    public EventQueue<Unit>? Rollbacks { get; init; }
+    /// <summary>Keeps the changes that this mount cannot deliver, for the next; null if nothing does.</summary>
+    public IChangeStore? ChangeStore { get; init; }
+
+    /// <summary>This machine's name in the names of conflict files.</summary>
+    public string Host { get; init; } = Environment.MachineName;
 
     /// <inheritdoc cref="MountOptions.Snapshot"/>
     public string? Snapshot { get; init; }

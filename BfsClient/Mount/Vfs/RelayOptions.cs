@@ -27,6 +27,9 @@ public sealed record RelayOptions(string MountPoint, MountOptions Mount)
     /// <inheritdoc cref="BfsClient.Mount.Vfs.MountStackOptions.Key"/>
     internal BfsClient.Mount.Vfs.ClientKey? Key { get; init; }
 
+    /// <inheritdoc cref="BfsClient.Mount.Vfs.MountStackOptions.ChangeStore"/>
+    internal BfsClient.Mount.WriteBack.IChangeStore? ChangeStore { get; init; }
+
     /// <summary>The drive's serial number on Windows.</summary>
     public uint VolumeSerial { get; init; }
 }

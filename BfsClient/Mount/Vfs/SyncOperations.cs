@@ -1,4 +1,3 @@
-using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -10,12 +9,9 @@ namespace BfsClient.Mount.Vfs;
 /// mutations of this mount durable.
 /// </summary>
 /// <param name="self">The credentials of operations without a caller.</param>
-internal sealed class SyncOperations(MountStackOptions options, InodeTable inodes, Syncer syncer, WriteBuffer writes,
-    UnreportedLosses losses, LockManager locks, RollbackRecovery recovery, MountSession session, Credentials self)
+internal sealed class SyncOperations(MountStackOptions options, Syncer syncer, WriteBuffer writes,
+    UnreportedLosses losses, LockManager locks, MountSession session, Credentials self)
 {
-    // The mutation counter before the last successful sync.
-    private long _syncedThrough;
-
     /// <inheritdoc cref="FileOperations.FlushAsync"/>
     public ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner) =>
         file.Inode.Locked is not null ? FlushThenUnlockAsync(file, lockOwner) : FlushDataAsync(file);
@@ -42,8 +38,7 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
     {
         Errno writeError = await writes.FlushAllAsync(own: null);
         // sync(2) visits all drives: a clean one must not make it wait for unreachable replicas.
-        bool isClean = inodes.LastMutation == _syncedThrough || options.Snapshot is not null;
-        Errno status = isClean ? Errno.Ok : await SyncAsync(self, FileHandle.Root);
+        Errno status = syncer.IsClean ? Errno.Ok : await syncer.SyncAsync(self, FileHandle.Root);
         return writeError != Errno.Ok ? writeError : status;
     }
 
@@ -79,32 +74,14 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
     private async ValueTask<Errno> SyncThenTakeErrorAsync(OpenFile file)
     {
         // A write that is the durable request itself saves a round of agreement.
-        (long unsynced, long last) = (syncer.Unsynced?.Last ?? 0, inodes.LastMutation);
         if (await writes.TryFlushDurablyAsync(file.Inode))
         {
-            syncer.Unsynced?.MarkSynced(unsynced);
-            // The write counts at its beginning and its end. Anything more may have been executed after it.
-            _syncedThrough = Math.Max(inodes.LastMutation == last + 2 ? last + 2 : last, _syncedThrough);
-            await recovery.WaitAsync();
             return file.TakeError();
         }
         // Errors of other files go to their own writers.
         _ = await writes.FlushAllAsync(file.Inode);
-        Errno status = await SyncAsync(file.Opener, file.Handle);
+        Errno status = await syncer.SyncAsync(file.Opener, file.Handle);
         Errno writeError = file.TakeError();
         return writeError != Errno.Ok ? writeError : status;
-    }
-
-    private async ValueTask<Errno> SyncAsync(Credentials cred, FileHandle file)
-    {
-        long last = inodes.LastMutation;
-        Errno status = await syncer.SyncAsync(cred, file);
-        if (status == Errno.Ok)
-        {
-            _syncedThrough = Math.Max(last, _syncedThrough);
-        }
-        // Only after a recovery is it known which locks are lost.
-        await recovery.WaitAsync();
-        return status;
     }
 }

@@ -39,6 +39,8 @@ internal sealed class Delegation
 
     private static readonly TimeSpan s_idleTime = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan s_lifeInterval = TimeSpan.FromSeconds(DelegationWire.SilenceSeconds) / 5;
+
     /// <summary>A grant may wait for a dead mount's lease on other inodes, and nobody can interrupt that.</summary>
     private static readonly TimeSpan s_maxGrantWait = TimeSpan.FromMilliseconds(75);
 
@@ -63,6 +65,7 @@ internal sealed class Delegation
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
     private readonly Queue<FileHandle> _inodes = new();
     private readonly BackgroundWork _work = new();
+    private readonly BackgroundWork _signsOfLife = new();
     private long _stamp;
     private State _state;
 
@@ -73,7 +76,6 @@ internal sealed class Delegation
     private bool _isClosed;
     private int _mutations;
     private long _usedMicros;
-    private int _rollbacks;
     private long _notBeforeMicros = long.MinValue;
     private long _backoffMicros = UnleasedMicros;
 
@@ -101,9 +103,6 @@ internal sealed class Delegation
         /// <summary>The recalled inodes are being returned; the rest is held again afterwards.</summary>
         ReturningRecalled,
         ReturningAll,
-
-        /// <summary>All is being returned after a power failure, so the replicas may not know the delegation.</summary>
-        ReturningUndone,
     }
 
     /// <summary>Posted for each grant, with whether the drive has quotas.</summary>
@@ -123,7 +122,7 @@ internal sealed class Delegation
     public bool HasFencing { get; private set; }
 
     /// <summary>Mutations of what it covers may be acknowledged before the replicas have them.</summary>
-    public bool IsHeld => _state == State.Held && _queue.BlocksAvailable > SpareBlocks
+    public bool IsHeld => _state == State.Held && _queue.IsOpen && _queue.BlocksAvailable > SpareBlocks
         && _lease.Holds(Part, _stamp) && !Extent.HasRecall;
 
     private bool IsGranted => _state is State.Held or State.ReturningRecalled;
@@ -202,6 +201,9 @@ internal sealed class Delegation
 
     public bool TryTakeInode(out FileHandle inode) => _inodes.TryDequeue(out inode);
 
+    /// <summary>A creation has not used the inode that it took.</summary>
+    public void ReturnInode(FileHandle inode) => _inodes.Enqueue(inode);
+
     /// <summary>Whether no other mount can see or change a file now.</summary>
     public bool Holds(FileHandle file) => Extent.Covers(file) && IsHeld;
 
@@ -261,19 +263,6 @@ internal sealed class Delegation
         }
     }
 
-    /// <summary>
-    /// A power failure has undone operations: the delegation and the reservation of inodes may be among them, and so
-    /// may its return.
-    /// </summary>
-    public void NoteRollback()
-    {
-        _inodes.Clear();
-        _rollbacks++;
-        _queue.NoteRollback();
-        _notBeforeMicros = _nowMicros() + RefusedMicros;
-        BeginReturn(State.ReturningUndone);
-    }
-
     /// <summary>A return in progress goes on in the new state. A new one waits for the request in flight.</summary>
     private void BeginReturn(State returning)
     {
@@ -308,21 +297,22 @@ internal sealed class Delegation
         int reserve = Math.Min(FileLimits.MaxReserved, WantedReserved - _inodes.Count);
         byte[] operation = DelegationGrant.Request(_self, reserve,
             IsGranted ? DelegationRequest.Extend : DelegationRequest.Begin, listed);
-        (long stamp, int rollbacks) = (_lease.TakeStamp(), _rollbacks);
         if (!IsGranted)
         {
             Clock.Reset();
+            if (!_queue.HasCount)
+            {
+                await _queue.OpenAsync();
+            }
         }
-        InvokeResult result = await _invoker.InvokeAsync(operation, readOnly: false, _body);
+        long stamp = _lease.TakeStamp();
+        InvokeResult result = _queue.HasCount ? await _invoker.InvokeAsync(operation, readOnly: false, _body)
+            : new InvokeResult(Errno.ENOSYS, 0);
         if (result.Status == Errno.Ok)
         {
             AdjustBackoff(result.IsLeased);
             var grant = DelegationGrant.Read(new WireReader(_body.AsSpan(0, result.BodyBytes)), listed.Count);
-            // After a power failure the reply may be from before it.
-            if (rollbacks == _rollbacks)
-            {
-                grant.Reserved.ForEach(_inodes.Enqueue);
-            }
+            grant.Reserved.ForEach(_inodes.Enqueue);
             Accept(grant, listed, result.IsLeased ? stamp : -1);
         }
         else if (IsGranted)
@@ -368,14 +358,14 @@ internal sealed class Delegation
         {
             (_state, _stamp) = (State.Held, stamp);
             Extent.Begin(grant, stamp);
-            _queue.Begin(grant.TimeNanos);
+            _queue.NoteGranted(grant.TimeNanos);
             Grants.Post(grant.HasQuotas);
             ReturnWhenIdle(_mutations);
         }
         // Without a break of the lease the replicas have not restarted, so this extends the delegation that is held.
         if (IsGranted && grant.RecallPart is not null && stamp >= 0 && _lease.Holds(Part, _stamp))
         {
-            _queue.NoteExtended(grant.TimeNanos);
+            _queue.NoteGranted(grant.TimeNanos);
             Extent.Extend(grant, listed);
         }
     }
@@ -393,9 +383,25 @@ internal sealed class Delegation
         }
     });
 
+    /// <summary>On a slow link one batch may take longer than the replicas wait for a silent holder.</summary>
+    private void ShowLifeWhileReturning(long returns) => _after(s_lifeInterval, () =>
+    {
+        if (IsReturning && _returns == returns)
+        {
+            _signsOfLife.Start(ShowLifeAsync(returns));
+        }
+    });
+
+    private async ValueTask ShowLifeAsync(long returns)
+    {
+        await _queue.ShowLifeAsync();
+        ShowLifeWhileReturning(returns);
+    }
+
     /// <summary>If all is to be returned by the time that the recalled inodes are, a second Return follows.</summary>
     private async ValueTask ReturnAsync()
     {
+        ShowLifeWhileReturning(_returns);
         bool continues;
         do
         {
@@ -404,7 +410,7 @@ internal sealed class Delegation
             long stamp = _lease.TakeStamp();
             InvokeResult result = await _invoker.InvokeAsync(IsGranted ? _returnRecalled : _return, readOnly: false,
                 _body, call: null, Delivery.Priority);
-            if (result.Status == Errno.ESTALE && _state != State.ReturningUndone)
+            if (result.Status == Errno.ESTALE)
             {
                 Revocations.Post(default);
             }

@@ -11,7 +11,7 @@ namespace BfsClient.Mount.WriteBack;
 /// </summary>
 /// <param name="delegation">Null if the mount never requests it.</param>
 /// <param name="standIn">Says in its place whether this mount holds the whole drive; usually null.</param>
-internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator, Syncer syncer, Delegation? delegation,
+internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator, Delegation? delegation,
     Func<bool>? standIn, Func<long> nowMicros)
 {
     /// <summary>Two intervals of renewal. The replicas keep a lock for three.</summary>
@@ -20,12 +20,11 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     private readonly LockBudget _budget = new();
     private uint _serial;
     private long _returns;
-    private int _rollbacks;
 
     // According to the last grant of locks, or of the delegation.
     private bool _replicasFence;
 
-    /// <summary>Posts each file whose locks were lost to another mount, by expiry or in a rollback.</summary>
+    /// <summary>Posts each file whose locks were lost to another mount.</summary>
     public EventQueue<OpenInode> Losses { get; } = new();
 
     /// <summary>No other mount can change or lock anything now.</summary>
@@ -57,8 +56,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     };
 
     public void NoteDelegationReturn() => _returns++;
-
-    public void NoteRollback() => _rollbacks++;
 
     /// <summary>Replaces a file's locks by a set that adds to them.</summary>
     /// <returns>ELOCKLOST if the present ones are lost.</returns>
@@ -107,7 +104,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
                 locked.Locks = next;
                 _budget.Reserve(locked, Math.Max(locked.Reserved, next.Held.Count));
                 status = await ConfirmAsync(inode, fence);
-                NoteUnsynced(inode);
             }
         }
         finally
@@ -115,15 +111,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             EndExchange(locked);
         }
         return status == Errno.ELOCKLOST ? Errno.Ok : status;
-    }
-
-    /// <summary>Sends a file's locks, or that it has none, after a rollback.</summary>
-    /// <param name="file">Supplies the credentials if no program has locked it since it was opened.</param>
-    public ValueTask<Errno> RestoreAsync(OpenFile file)
-    {
-        LockedFile locked = file.Inode.Locked ?? file.Inode.BeginLocking(isDelegated: false, ctimeNanos: 0);
-        locked.User ??= file;
-        return ResendAsync(file.Inode, isRecovery: true);
     }
 
     /// <summary>
@@ -156,8 +143,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     }
 
     /// <summary>Sends a file's current locks, or finds that they are lost.</summary>
-    /// <param name="isRecovery">A rollback may have undone their last change.</param>
-    public async ValueTask<Errno> ResendAsync(OpenInode inode, bool isRecovery = false)
+    public async ValueTask<Errno> ResendAsync(OpenInode inode)
     {
         if (inode.Handle.IsOfSnapshot())
         {
@@ -167,13 +153,9 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         await locked.Exchange.EnterAsync();
         Errno status = locked.IsLost ? Errno.ELOCKLOST : Errno.Ok;
         // An inode that has left the table has nothing to send: the file's locks may belong to its successor.
-        if (isRecovery || (!locked.IsLost && (locked.IsUnsent || locked.Locks.Held.Count > 0)))
+        if (!locked.IsLost && (locked.IsUnsent || locked.Locks.Held.Count > 0))
         {
-            status = await (locked.IsLost ? ClearAsync(inode) : ConfirmAsync(inode, locked.Fence));
-        }
-        if (isRecovery)
-        {
-            NoteUnsynced(inode);
+            status = await ConfirmAsync(inode, locked.Fence);
         }
         EndExchange(locked);
         return status;
@@ -199,7 +181,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             {
                 return status;
             }
-            // The token may merely be stale: an unlock has overtaken the mutation, or a rollback undid the lock.
+            // The token may merely be stale: an unlock has overtaken the mutation.
             else if (await ResendAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
             {
                 break;
@@ -236,7 +218,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             }
             // The reply may be older than the delegation: then others may have locked the file between the two.
             long? epoch = DelegationEpoch(inode.Handle);
-            int rollbacks = _rollbacks;
             LockReply reply = await SendAsync(inode, next, locked.Fence, isNew: true);
             if (reply.Status == Errno.Ok)
             {
@@ -245,8 +226,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
                     delegation?.Extent.Wanted.NoteMiss(inode.Handle);
                 }
                 locked.Locks = next;
-                locked.IsDelegated = !reply.HaveOthers && epoch is not null && DelegationEpoch(inode.Handle) == epoch
-                    && rollbacks == _rollbacks;
+                locked.IsDelegated = !reply.HaveOthers && epoch is not null && DelegationEpoch(inode.Handle) == epoch;
             }
             if (reply.Status != Errno.ELOCKLOST)
             {
@@ -261,16 +241,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     {
         LockedFile locked = inode.Locked!;
         Errno status = (await SendAsync(inode, locked.Locks, fence, isNew: locked.IsUnsent)).Status;
-        if (status == Errno.ELOCKLOST && locked.Rollbacks == _rollbacks && syncer.Unsynced is not null)
-        {
-            // Only a durable reply is certain to follow the report of a rollback.
-            await syncer.SyncInBackgroundAsync(locked.User!.Opener);
-        }
-        if (status == Errno.ELOCKLOST && locked.Rollbacks != _rollbacks)
-        {
-            // The rollback undid them, which did no harm unless another mount has used the file since.
-            status = (await SendAsync(inode, locked.Locks, new LockFence(0, locked.CtimeNanos), isNew: true)).Status;
-        }
         if (status is not (Errno.ELOCKLOST or Errno.EAGAIN))
         {
             return status;
@@ -333,7 +303,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     {
         LockedFile locked = inode.Locked!;
         uint serial = isNew || locked.Serial == 0 ? _serial = Math.Max(1, unchecked(_serial + 1)) : locked.Serial;
-        (int rollbacks, long sentMicros) = (_rollbacks, nowMicros());
+        long sentMicros = nowMicros();
         OpBuffer request = Encode(inode, locks, serial, fence);
         // Locking counts as work that makes the delegation worth having.
         delegation?.Use();
@@ -354,11 +324,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         if (isNew || !locked.IsUnsent)
         {
             // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
-            (locked.CtimeNanos, locked.Rollbacks) = (reply.CtimeNanos ?? 0, rollbacks);
-        }
-        if (isNew)
-        {
-            NoteUnsynced(inode);
+            locked.CtimeNanos = reply.CtimeNanos ?? 0;
         }
         return reply;
     }
@@ -379,8 +345,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         fence.Write(ref writer);
         return buffer.Written(writer);
     }
-
-    private void NoteUnsynced(OpenInode inode) => syncer.NoteUnsynced(UnsyncedKind.Locks, inode.Handle);
 
     private void EndExchange(LockedFile locked)
     {

@@ -55,9 +55,6 @@ internal sealed class LockedFile
     /// </summary>
     public long CtimeNanos { get; set; }
 
-    /// <summary>How many rollbacks the mount had seen then.</summary>
-    public int Rollbacks { get; set; }
-
     /// <summary>
     /// The locks are no longer valid, and their programs have not released them all. Until then the file is fenced: no
     /// program here changes its content or gets a lock, as the kernel does not say whose dirty pages it writes.

@@ -6,34 +6,20 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>Receives the outcome of a queued mutation that was not predicted, and whose caller waits.</summary>
-internal sealed class AwaitedMutation
-{
-    public Errno Status { get; set; }
-    public bool IsLeased { get; set; }
-}
-
-/// <summary>A predicted mutation whose real result differs from the prediction, or is not leased.</summary>
-/// <param name="Created">The reserved inode that it was to use.</param>
-/// <param name="IsAsPredicted">Only the lease is missing.</param>
-/// <param name="Orphan">The file that it has made an orphan, if that was not predicted; else zero.</param>
-internal readonly record struct Mismatch(Mutation Mutation, FileHandle Created, Errno Status, bool IsAsPredicted,
-    FileHandle Orphan);
-
 /// <summary>Mutations that are sent in one operation, with their predicted results.</summary>
-/// <param name="head">The operation's header.</param>
-internal sealed class MutationBatch(byte[] head)
+/// <param name="self">The credentials of the batch; each mutation has its own.</param>
+internal sealed class MutationBatch(Credentials self)
 {
-    /// <summary>Each mutation's time, reserved inode and length.</summary>
-    private const int HeadBytes = sizeof(long) + FileHandle.SizeBytes + sizeof(uint);
-
-    private readonly int _start = head.Length + sizeof(ulong);
-    private readonly byte[] _operation = [.. head, .. new byte[Limits.MaxOperationBytes - head.Length]];
+    private readonly int _start = CountedOperation.BatchHeadBytes(self);
+    private readonly byte[] _operation = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
 
-    // Those without a result.
+    // Those that the replicas are not known to have executed.
     private readonly List<Entry> _mutations = [];
-    private int _operationBytes = head.Length + sizeof(ulong);
+    private int _operationBytes = CountedOperation.BatchHeadBytes(self);
+
+    // One bit for each mutation that was not predicted.
+    private ulong _mayFail;
 
     /// <summary>Grows each time the batch is reused.</summary>
     public long Generation { get; private set; }
@@ -42,7 +28,7 @@ internal sealed class MutationBatch(byte[] head)
     public bool IsDue { get; set; }
 
     /// <summary>Its delay has expired, so it does not wait for a group commit either.</summary>
-    public bool IsLate { get; set; }
+    public bool IsOverdue { get; set; }
 
     /// <summary>It waits for more fsyncs to join its group commit.</summary>
     public bool WaitsForGroup { get; set; }
@@ -51,8 +37,7 @@ internal sealed class MutationBatch(byte[] head)
 
     public int Count { get; private set; }
 
-    /// <summary>How many of its mutations have no result yet. A late batch is settled in parts.</summary>
-    public int Unsettled => _mutations.Count;
+    public int Bytes { get; private set; }
 
     public long First { get; private set; }
 
@@ -78,41 +63,41 @@ internal sealed class MutationBatch(byte[] head)
 
     public bool IsInFlight { get; set; }
 
-    /// <summary>
-    /// How many mutations of this delegation precede these; <see cref="FileLimits.AnyTurn"/> if that does not matter.
-    /// </summary>
-    public ulong Before
-    {
-        set => new WireWriter(_operation.AsSpan(head.Length)).U64(value);
-    }
-
-    /// <summary>The operation with the first so many unsettled mutations.</summary>
-    public ReadOnlyMemory<byte> OperationOf(int count) => _operation.AsMemory(0, _start + BytesOf(count));
+    public ReadOnlyMemory<byte> Operation => _operation.AsMemory(0, _operationBytes);
 
     /// <summary>Receives the result's body.</summary>
     public Memory<byte> Body => _body;
 
-    /// <param name="number">Later mutations have higher ones.</param>
-    /// <param name="created">The reserved inode that it uses; zero if none.</param>
-    /// <param name="awaited">Receives the outcome if it was not predicted.</param>
+    /// <param name="first">How many of this client's changes precede it.</param>
+    public void Seal(uint first) => CountedOperation.WriteBatchHead(_operation, self, first, _mayFail);
+
     /// <returns>Whether it fits.</returns>
-    public bool TryAdd(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited)
+    public bool TryAdd(in QueuedMutation queued)
     {
         int room = (Count == 0 ? _operation.Length : FileLimits.MaxTransferBytes) - _operationBytes;
-        if (IsFull || HeadBytes + mutation.EncodedBytes > room)
+        if (IsFull || CountedOperation.ChangeHeadBytes + queued.Mutation.EncodedBytes > room)
         {
             return false;
         }
-        (First, Last) = (Count == 0 ? number : First, number);
+        if (Count == 0)
+        {
+            First = queued.Number;
+        }
+        Last = queued.Number;
         WireWriter writer = new WireWriter(_operation).Truncated(_operationBytes);
-        writer.I64(timeNanos);
-        writer.Handle(created);
+        writer.I64(queued.TimeNanos);
+        writer.Handle(queued.Created);
         Span<byte> length = writer.Reserve(sizeof(uint));
         int start = writer.Length;
-        mutation.Write(ref writer);
+        queued.Mutation.Write(ref writer);
         BinaryPrimitives.WriteInt32LittleEndian(length, writer.Length - start);
-        _mutations.Add(new Entry(mutation, created, awaited, writer.Length - _operationBytes));
+        _mutations.Add(new Entry(queued, start..writer.Length));
+        if (queued.Awaited is not null)
+        {
+            _mayFail |= 1UL << Count;
+        }
         _operationBytes = writer.Length;
+        Bytes = _operationBytes - _start;
         Count++;
         return true;
     }
@@ -125,118 +110,66 @@ internal sealed class MutationBatch(byte[] head)
         (IsDurable, IsDue, HandOffs, before.IsDurable) = (true, true, before.HandOffs + 1, false);
     }
 
-    public bool HasBlocked(LossGuard guard) => _mutations.Exists(entry => guard.Blocks(entry.Mutation));
+    /// <summary>The changes that have not executed. Their bytes are valid until the batch is cleared.</summary>
+    public IEnumerable<(EncodedChange Change, AwaitedMutation? Awaited)> Unexecuted => _mutations.Select(entry =>
+        (entry.Queued.Encoded(entry.Queued.Awaited is null ? _operation.AsMemory(entry.At) : default),
+            entry.Queued.Awaited));
 
-    /// <summary>Settles the leading mutations that must not be sent.</summary>
-    public void CancelBlocked(LossGuard guard, EventQueue<Mismatch> mismatches)
-    {
-        while (_mutations is [Entry first, ..] && guard.Blocks(first.Mutation))
-        {
-            Settle(new InvokeResult(Errno.ECANCELED, 0), count: 1, guard, mismatches);
-        }
-    }
-
-    /// <summary>How many may be sent late together: a destructive mutation needs all earlier results.</summary>
-    public int CountNextPart(LossGuard guard)
-    {
-        int end = _mutations.FindIndex(1, entry => entry.Mutation.IsDestructive || guard.Blocks(entry.Mutation));
-        return end < 0 ? _mutations.Count : end;
-    }
-
-    /// <summary>Whether the first so many unsettled mutations are all removals.</summary>
-    public bool OnlyRemoves(int count) => _mutations.Take(count).All(entry => entry.Mutation is RemoveMutation);
-
-    /// <summary>Whether <see cref="Settle"/> would make the mount read-only.</summary>
-    public bool WouldStop(InvokeResult result, int count, LossGuard guard)
+    /// <summary>
+    /// Moves the executed mutations to the kept ones, and posts those whose results are not as predicted. The replicas
+    /// stop at a predicted mutation that fails, so that and the later ones stay in the batch.
+    /// </summary>
+    /// <param name="result">A successful one.</param>
+    /// <param name="available">The drive's free blocks.</param>
+    /// <returns>Whether all were executed.</returns>
+    public bool Settle(InvokeResult result, KeptChanges kept, EventQueue<Mismatch> mismatches, out ulong available)
     {
         WireReader reader = new(_body.AsSpan(0, result.BodyBytes));
-        _ = reader.U64();
-        for (int i = 0; i < count; i++)
+        available = reader.U64();
+        byte[] copy = Operation.ToArray();
+        int executed = 0;
+        foreach ((QueuedMutation queued, Range at) in _mutations)
         {
-            (Errno status, _) = ReadResult(_mutations[i], result.Status, ref reader);
-            if (_mutations[i] is { Awaited: null, Mutation: var mutation } && LostMutation.IsLoss(mutation, status)
-                && guard.WouldStop(mutation))
+            var status = (Errno)reader.I32();
+            WireReader body = new(reader.Name());
+            MutationResult actual = status == Errno.Ok ? MutationResult.Read(queued.Mutation.Op, ref body) : default;
+            BfsAssert.That(reader.Ok && body.Ok);
+            if (queued.Awaited is { } awaited)
             {
-                return true;
+                queued.Mutation.Result = actual;
+                awaited.Status = status;
+                awaited.IsLeased = result.IsLeased;
             }
+            else if (status != Errno.Ok)
+            {
+                break;
+            }
+            else if (!actual.IsSameAs(queued.Mutation.Result))
+            {
+                mismatches.Post(Mismatch.OtherResult);
+            }
+            else if (!result.IsLeased)
+            {
+                mismatches.Post(Mismatch.NoLease);
+            }
+            kept.Add(queued.Encoded(status == Errno.Ok && !actual.Existed ? copy.AsMemory(at) : default));
+            executed++;
         }
-        return false;
-    }
-
-    /// <summary>Compares the results with the predictions, and posts those that differ or are not leased.</summary>
-    /// <param name="count">The result is that of the first so many unsettled mutations.</param>
-    /// <returns>The drive's free blocks; null if the result lacks them.</returns>
-    public ulong? Settle(InvokeResult result, int count, LossGuard guard, EventQueue<Mismatch> mismatches)
-    {
-        WireReader reader = new(_body.AsSpan(0, result.BodyBytes));
-        ulong available = reader.U64();
-        for (int i = 0; i < count; i++)
-        {
-            (Mutation mutation, FileHandle created, AwaitedMutation? awaited, _) = _mutations[i];
-            (Errno status, MutationResult actual) = ReadResult(_mutations[i], result.Status, ref reader);
-            if (awaited is not null)
-            {
-                mutation.Result = actual;
-                (awaited.Status, awaited.IsLeased) = (status, result.IsLeased);
-                continue;
-            }
-            bool isSame = status == Errno.Ok && actual.IsSameAs(mutation.Result);
-            if (LostMutation.IsLoss(mutation, status))
-            {
-                guard.NoteLoss(mutation);
-            }
-            if (!isSame || !result.IsLeased)
-            {
-                FileHandle orphan = actual.Orphan == mutation.Result.Orphan ? default : actual.Orphan;
-                mismatches.Post(new Mismatch(mutation, created, status, isSame, orphan));
-            }
-        }
-        RemoveFirst(count);
-        return result.Status == Errno.Ok && reader.Ok ? available : null;
+        _mutations.RemoveRange(0, executed);
+        return _mutations.Count == 0;
     }
 
     public void Clear()
     {
         Generation++;
-        (IsDue, IsLate, IsDurable, IsInFlight, Retries, Result) = (false, false, false, false, 0, null);
-        (WaitsForGroup, HandOffs, Count) = (false, 0, 0);
+        (IsDue, IsOverdue, IsDurable, IsInFlight, Retries, Result) = (false, false, false, false, 0, null);
+        (WaitsForGroup, HandOffs, Count, Bytes) = (false, 0, 0, 0);
         Waiters.Clear();
         _mutations.Clear();
+        _mayFail = 0;
         _operationBytes = _start;
     }
 
-    private static (Errno Status, MutationResult Actual) ReadResult(Entry entry, Errno ofBatch, ref WireReader reader)
-    {
-        Errno status = ofBatch != Errno.Ok ? ofBatch : (Errno)reader.I32();
-        WireReader body = new(reader.Name());
-        if (status != Errno.Ok)
-        {
-            return (status, default);
-        }
-        var actual = MutationResult.Read(entry.Mutation.Op, ref body);
-        // A file found in the place of one created here is another file. Otherwise only times may differ.
-        bool isAnotherFile = entry.Awaited is null && actual.Existed;
-        return (reader.Ok && body.Ok && !isAnotherFile ? Errno.Ok : Errno.EIO, actual);
-    }
-
-    private int BytesOf(int count)
-    {
-        int bytes = 0;
-        for (int i = 0; i < count; i++)
-        {
-            bytes += _mutations[i].Bytes;
-        }
-        return bytes;
-    }
-
-    private void RemoveFirst(int count)
-    {
-        int bytes = BytesOf(count);
-        _operation.AsSpan((_start + bytes).._operationBytes).CopyTo(_operation.AsSpan(_start));
-        _operationBytes -= bytes;
-        _mutations.RemoveRange(0, count);
-    }
-
-    /// <param name="Bytes">Its share of the operation.</param>
-    private readonly record struct Entry(Mutation Mutation, FileHandle Created, AwaitedMutation? Awaited, int Bytes);
+    /// <param name="At">Where its operation is in the batch's.</param>
+    private readonly record struct Entry(QueuedMutation Queued, Range At);
 }

@@ -7,10 +7,11 @@ namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The write-back queue of mutations under the delegation. The replicas execute them in queue order. Several batches
-/// are in flight at a time; what is added meanwhile coalesces into the next.
+/// are in flight at a time; what is added meanwhile coalesces into the next. Executed mutations are kept until they are
+/// durable. If the replicas refuse a batch or lack a kept change, the queue <em>recovers</em>: it stops, and hands all
+/// that is not durable to the <see cref="LateDelivery"/>.
 /// </summary>
-/// <param name="self">The credentials of the batches; each mutation has its own.</param>
-internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<TimeSpan, Action> after)
+internal sealed class MutationQueue
 {
     /// <summary>How long a mutation is delayed so that others can join its batch, unless it is flushed.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(5);
@@ -30,12 +31,19 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     /// <summary>A sync is handed on to at most this many later batches.</summary>
     private const int MaxHandOffs = 4;
 
-    private readonly byte[] _head = self.Encode(FileOp.Changes);
+    /// <summary>Beyond this a mutation waits for the replicas' disks.</summary>
+    private const int MaxKeptBytes = 32 << 20;
+
+    private readonly IRpcInvoker _rpc;
+    private readonly Credentials _self;
+    private readonly KeptChanges _kept;
+    private readonly LateDelivery _late;
+    private readonly QueueWindow _window;
+    private readonly Action<TimeSpan, Action> _after;
     private readonly Queue<MutationBatch> _batches = new();
     private readonly Stack<MutationBatch> _pool = new();
     private readonly Queue<Signal> _throttled = new();
     private readonly BackgroundWork _work = new();
-    private readonly RollbackBarrier _barrier = new(rpc, self);
 
     // The last batch, and whether it still takes mutations.
     private MutationBatch? _last;
@@ -50,26 +58,57 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     // How many syncs were waiting when the last durable batch ended.
     private int _groupSize;
 
-    // Mutations sent under the current delegation.
-    private ulong _sent;
+    // The bytes of the mutations without a result.
+    private long _bytes;
 
-    // When that was granted or last extended, on the agreed clock.
+    // The number that the replicas will give the next mutation that is sent.
+    private uint _next;
+
+    // When the delegation was granted or last extended, on the agreed clock.
     private long _grantedNanos;
 
-    public LossGuard Guard { get; } = new();
+    // Set when the recovery in progress has ended; null if there is none.
+    private Latch? _recovered;
+    private bool _isDelivering;
+
+    /// <param name="rpc">Below the <see cref="DurableInvoker"/>.</param>
+    /// <param name="self">The credentials of the batches; each mutation has its own.</param>
+    /// <param name="nowMicros">A monotonic clock.</param>
+    public MutationQueue(IRpcInvoker rpc, Credentials self, KeptChanges kept, LateDelivery late, Func<long> nowMicros,
+        Action<TimeSpan, Action> after)
+    {
+        _rpc = rpc;
+        _self = self;
+        _kept = kept;
+        _late = late;
+        _window = new QueueWindow(nowMicros);
+        _after = after;
+        EventPump.Serve(kept.Gaps, _ => RecoverAsync());
+        EventPump.Drain(kept.Syncs, _ => ResumeThrottled());
+    }
 
     public EventQueue<Mismatch> Mismatches { get; } = new();
 
-    /// <summary>Posted when a batch is resent as late: it may follow other mounts' mutations.</summary>
-    public EventQueue<Unit> LateBatches { get; } = new();
+    /// <summary>Posted when a batch has executed, and its mutations are kept.</summary>
+    public EventQueue<Unit> Executions { get; } = new();
 
-    /// <summary>All mutations have their results.</summary>
-    public bool IsEmpty => _batches.Count == 0;
+    /// <summary>The replicas have all mutations, as far as this mount knows.</summary>
+    public bool IsEmpty => _batches.Count == 0 && _recovered is null;
+
+    /// <summary>The replicas' count is known, and no recovery is in progress.</summary>
+    public bool IsOpen => _recovered is null && HasCount;
+
+    public bool HasCount { get; private set; }
 
     /// <summary>
-    /// The number of the first mutation without a result; <see cref="long.MaxValue"/> if there is none.
+    /// The number of the first mutation that the replicas may lack; <see cref="long.MaxValue"/> if there is none.
     /// </summary>
-    public long First => _batches.TryPeek(out MutationBatch? batch) ? batch.First : long.MaxValue;
+    public long First => (_recovered, _batches.Count) switch
+    {
+        (not null, _) => 0,
+        (_, 0) => long.MaxValue,
+        _ => _batches.Peek().First,
+    };
 
     /// <summary>Mutations without a result.</summary>
     public int Count { get; private set; }
@@ -80,29 +119,28 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     /// <summary>No mutation outside the queue has followed that result.</summary>
     public bool KnowsBlocksAvailable { get; private set; }
 
-    /// <param name="number">Later mutations have higher ones.</param>
-    /// <param name="timeNanos">Its change time.</param>
-    /// <param name="created">The reserved inode that it uses; zero if none.</param>
-    /// <param name="mutation">With its predicted result. It is encoded at once.</param>
-    /// <param name="awaited">Receives the outcome if it was not predicted.</param>
-    public void Add(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited = null)
+    /// <summary>Encodes the mutation at once.</summary>
+    public void Add(in QueuedMutation queued)
     {
-        if (!_isCoalescing || !_last!.TryAdd(number, timeNanos, created, mutation, awaited))
+        BfsAssert.That(IsOpen);
+        int bytesBefore = _last?.Bytes ?? 0;
+        if (!_isCoalescing || !_last!.TryAdd(queued))
         {
             BeginBatch();
-            bool fits = _last!.TryAdd(number, timeNanos, created, mutation, awaited);
+            bytesBefore = 0;
+            bool fits = _last!.TryAdd(queued);
             BfsAssert.That(fits);
         }
+        _bytes += _last.Bytes - bytesBefore;
         Count++;
         Send();
     }
 
     /// <summary>Queues a mutation that was not predicted, and waits for its result.</summary>
-    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(long number, long timeNanos,
-        Mutation mutation)
+    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(QueuedMutation queued)
     {
         AwaitedMutation awaited = new();
-        Add(number, timeNanos, created: default, mutation, awaited);
+        Add(queued with { Awaited = awaited });
         await FlushAsync();
         return (awaited.Status, awaited.IsLeased);
     }
@@ -111,9 +149,9 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     {
         if (!_pool.TryPop(out MutationBatch? batch))
         {
-            batch = new MutationBatch(_head);
+            batch = new MutationBatch(_self);
         }
-        if (_isCoalescing && _last is { IsDurable: true, IsLate: false, HandOffs: < MaxHandOffs })
+        if (_isCoalescing && _last is { IsDurable: true, IsOverdue: false, HandOffs: < MaxHandOffs })
         {
             // Concurrent syncs that do not fit in one batch can still share one disk write.
             batch.TakeOverWaiters(_last);
@@ -121,36 +159,32 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
         _batches.Enqueue(batch);
         (_last, _isCoalescing) = (batch, true);
         long generation = batch.Generation;
-        after(s_coalesceTime, () =>
+        _after(s_coalesceTime, () =>
         {
-            batch.IsLate |= batch.Generation == generation;
+            batch.IsOverdue |= batch.Generation == generation;
             MarkDue(batch, generation);
         });
     }
 
-    /// <summary>A delegation begins: nothing has been sent under it.</summary>
-    /// <param name="grantedNanos">When it was granted, on the agreed clock.</param>
-    public void Begin(long grantedNanos)
+    /// <summary>
+    /// Asks the replicas for their count of this client's changes, and delivers what earlier mounts have saved. A
+    /// delegation needs that count, which replicas before version 10 do not keep.
+    /// </summary>
+    public async ValueTask OpenAsync()
     {
-        BfsAssert.That(IsEmpty);
-        (_sent, _grantedNanos) = (0, grantedNanos);
+        BfsAssert.That(IsEmpty && _kept.IsEmpty);
+        Restart(await _late.DeliverSavedAsync());
     }
 
     /// <summary>
-    /// The delegation was still held at this time. Others' earlier changes to the inodes that it gained then are known
-    /// here, so they must not count against late mutations.
+    /// The delegation was held at this time on the agreed clock. Others' earlier changes to the inodes that it covered
+    /// then are known here, so they do not conflict with late mutations.
     /// </summary>
-    public void NoteExtended(long grantedNanos) => _grantedNanos = grantedNanos;
+    public void NoteGranted(long grantedNanos) => _grantedNanos = grantedNanos;
 
-    /// <summary>
-    /// The grant may be undone, so its time says nothing about what others changed since: late mutations are refused
-    /// for every file that another mount changed last.
-    /// </summary>
-    public void NoteRollback()
-    {
-        _grantedNanos = 0;
-        Guard.NoteRollback();
-    }
+    /// <summary>Sends a small ordered request that waits for nothing, not even for a recovery.</summary>
+    public async ValueTask ShowLifeAsync() => await _rpc.InvokeAsync(_self.Encode(FileOp.CountChanges),
+        readOnly: false, new byte[sizeof(uint)], call: null, Delivery.Priority | Delivery.Background);
 
     /// <summary>A result has reported the free blocks.</summary>
     public void NoteAvailable(ulong blocks) => (BlocksAvailable, KnowsBlocksAvailable) = (blocks, true);
@@ -159,7 +193,8 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     public void NoteTaken(ulong blocks) =>
         (BlocksAvailable, KnowsBlocksAvailable) = (BlocksAvailable - Math.Min(blocks, BlocksAvailable), false);
 
-    private bool HasCapacity => _batches.Count <= MaxBatches && Count <= MaxMutations;
+    public bool HasCapacity => _batches.Count <= MaxBatches && Count <= MaxMutations && _window.Admits(_bytes)
+        && _kept.Bytes <= MaxKeptBytes;
 
     /// <summary>Backpressure: waits until the queue is within its bounds.</summary>
     public ValueTask ThrottleAsync()
@@ -169,16 +204,21 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
             return default;
         }
         var signal = Signal.Rent();
+        ValueTask room = signal.Task;
         _throttled.Enqueue(signal);
-        return signal.Task;
+        if (_batches.Count == 1)
+        {
+            MarkDue(_last!, _last!.Generation);
+        }
+        return room;
     }
 
-    /// <summary>Sends all queued mutations, and waits for their results.</summary>
+    /// <summary>Sends all queued mutations, and waits until the replicas have them.</summary>
     public ValueTask FlushAsync()
     {
-        if (IsEmpty)
+        if (_batches.Count == 0 || _recovered is not null)
         {
-            return default;
+            return _recovered?.WaitAsync() ?? default;
         }
         var signal = Signal.Rent();
         ValueTask done = signal.Task;
@@ -187,11 +227,15 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
         return done;
     }
 
+    /// <summary>Saves all that is not known to be durable, for the next mount.</summary>
+    /// <returns>How many changes are saved, including those that no directory has taken.</returns>
+    public int SaveUndelivered() => _late.Save(_isDelivering || (IsEmpty && _kept.IsEmpty) ? null : Undelivered());
+
     /// <summary>A flush whose last batch is a durable request, unless it was sent already.</summary>
     /// <returns>Whether the mutations are durable.</returns>
     public async ValueTask<bool> SyncAsync()
     {
-        if (IsEmpty)
+        if (_batches.Count == 0 || _recovered is not null)
         {
             return false;
         }
@@ -212,7 +256,7 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
 
     /// <summary>Group commit: fsyncs that arrive during a durable batch share the next one.</summary>
     private bool WaitsForDurableBatch(MutationBatch batch) =>
-        batch is { IsDurable: true, IsLate: false } && _batches.Any(b => b is { IsDurable: true, IsInFlight: true });
+        batch is { IsDurable: true, IsOverdue: false } && _batches.Any(b => b is { IsDurable: true, IsInFlight: true });
 
     /// <summary>
     /// Programs that shared a group commit sync again together, and one disk write for all takes no longer than for
@@ -220,7 +264,7 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     /// </summary>
     private bool WaitsForGroupCommit(MutationBatch batch)
     {
-        if (batch is not { IsDurable: true, IsLate: false } || CountSyncWaiters() >= _groupSize)
+        if (batch is not { IsDurable: true, IsOverdue: false } || CountSyncWaiters() >= _groupSize)
         {
             return false;
         }
@@ -235,7 +279,7 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     private void ArmGroupCommitTimer(MutationBatch batch, long generation)
     {
         int waiting = batch.Waiters.Count;
-        after(s_groupCommitWindow, () =>
+        _after(s_groupCommitWindow, () =>
         {
             if (batch.Generation != generation || batch.IsInFlight)
             {
@@ -246,7 +290,7 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
                 ArmGroupCommitTimer(batch, generation);
                 return;
             }
-            batch.IsLate = true;
+            batch.IsOverdue = true;
             Send();
         });
     }
@@ -257,9 +301,9 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     {
         foreach (MutationBatch batch in _batches)
         {
-            if (batch.Retries > 0 || _barrier.IsWaiting)
+            if (batch.Retries > 0 || _recovered is not null)
             {
-                // New batches would overtake the resent ones endlessly, or follow a loss that is not settled yet.
+                // New batches would overtake the resent ones endlessly.
                 break;
             }
             if (batch.IsInFlight)
@@ -274,8 +318,8 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
                 break;
             }
             _isCoalescing &= batch != _last;
-            batch.Before = _sent;
-            _sent += (ulong)batch.Count;
+            batch.Seal(_next);
+            _next += (uint)batch.Count;
             batch.IsInFlight = true;
             _inFlight++;
             _toSend.Enqueue(batch);
@@ -299,121 +343,137 @@ internal sealed class MutationQueue(RpcClient rpc, Credentials self, Action<Time
     private async ValueTask SendAsync(MutationBatch batch)
     {
         batch.MayOvertake = batch != _batches.Peek();
-        // Without some of its mutations a batch is out of turn.
-        InvokeResult reply = batch.HasBlocked(Guard) ? new InvokeResult(Errno.EAGAIN, 0)
-            : await InvokeAsync(batch, batch.Count, DeliveryOf(batch));
-        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch.MayOvertake && !_barrier.IsWaiting)
+        InvokeResult reply =
+            await _rpc.InvokeAsync(batch.Operation, readOnly: false, batch.Body, call: null, DeliveryOf(batch));
+        if (reply.Status == Errno.EOUTOFTURN && ++batch.Retries <= MaxRetries && batch.MayOvertake
+            && _recovered is null)
         {
             // The batch that it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
             return;
         }
-        if (reply.Status != Errno.EAGAIN)
-        {
-            _barrier.NoteExecutedInTurn();
-        }
         batch.Result = reply;
         SettleInOrder();
     }
 
-    /// <summary>Sends the first so many unsettled mutations.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<InvokeResult> InvokeAsync(MutationBatch batch, int count, Delivery delivery)
-    {
-        InvokeResult reply =
-            await rpc.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body, call: null, delivery);
-        // EAGAIN loses nothing yet, and after EIO the barrier would fail too.
-        if (reply.Status is not (Errno.EAGAIN or Errno.EIO) && batch.WouldStop(reply, count, Guard))
-        {
-            await _barrier.PassAsync();
-        }
-        return reply;
-    }
-
     private void SettleInOrder()
     {
-        while (_batches.TryPeek(out MutationBatch? first) && first.Result is { } result)
+        while (!_isDelivering && _batches.TryPeek(out MutationBatch? first) && first.Result is { } result)
         {
-            if (result.Status != Errno.EAGAIN)
-            {
-                Settle(first);
-                continue;
-            }
-            // A batch in flight would be in turn after the late one, and execute whatever that has lost.
-            if (!_batches.Any(batch => batch is { IsInFlight: true, Result: null }))
+            if (result.Status == Errno.EOUTOFTURN && first.MayOvertake && _recovered is null)
             {
                 first.Result = null;
-                // Late requests wait for the disks, which a holder must not: its recall could expire meanwhile.
-                _work.Start(first.MayOvertake ? SendAsync(first) : SendLateAsync(first));
+                _work.Start(SendAsync(first));
+                return;
             }
-            return;
+            if (result.Status != Errno.Ok || !TrySettle(first, result))
+            {
+                _recovered ??= new Latch();
+                break;
+            }
         }
-    }
-
-    /// <summary>
-    /// Resends a batch that was refused although all earlier ones had their results, as after the delegation's end. It
-    /// is executed whatever the replicas' count, but not over what others have changed since the grant.
-    /// </summary>
-    private async ValueTask SendLateAsync(MutationBatch batch)
-    {
-        LateBatches.Post(default);
-        bool hasPassed = await _barrier.PassOnceAsync(batch.Last, _batches.Last(sent => sent.IsInFlight).Last);
-        batch.Result = hasPassed ? await SendPartsAsync(batch) : new InvokeResult(Errno.EIO, 0);
-        SettleInOrder();
-    }
-
-    /// <returns>The result of the last part, which is not settled yet.</returns>
-    private async ValueTask<InvokeResult> SendPartsAsync(MutationBatch batch)
-    {
-        while (true)
+        if (_recovered is not null && !_isDelivering && !_batches.Any(b => b is { IsInFlight: true, Result: null }))
         {
-            batch.CancelBlocked(Guard, Mismatches);
-            if (batch.Unsettled == 0)
-            {
-                return new InvokeResult(Errno.ECANCELED, 0);
-            }
-            int count = batch.CountNextPart(Guard);
-            bool isLast = count == batch.Unsettled;
-            batch.Before = FileLimits.Late + (ulong)_grantedNanos;
-            // No count stops the next late part if a power failure undoes this one, on which it may rely.
-            bool isDurable = (isLast && batch.IsDurable) || !batch.OnlyRemoves(count);
-            InvokeResult reply = await InvokeAsync(batch, count, isDurable ? Delivery.Durable : Delivery.Normal);
-            if (isLast || reply.Status == Errno.EAGAIN)
-            {
-                return reply;
-            }
-            batch.Settle(reply, count, Guard, Mismatches);
+            _isDelivering = true;
+            _work.Start(DeliverLateAsync());
         }
     }
 
-    private void Settle(MutationBatch batch)
+    /// <returns>False if the replicas have stopped within the batch.</returns>
+    private bool TrySettle(MutationBatch batch, InvokeResult result)
     {
+        // A mismatch returns the delegation, which flushes. That must not settle this batch a second time.
+        batch.Result = null;
+        if (!batch.Settle(result, _kept, Mismatches, out ulong available))
+        {
+            batch.Result = new InvokeResult(Errno.EOUTDATED, 0);
+            return false;
+        }
+        NoteAvailable(available);
+        _window.NoteConfirmed(batch.Bytes);
         if (batch.IsDurable)
         {
             _groupSize = CountSyncWaiters();
-        }
-        _batches.Dequeue();
-        _inFlight--;
-        Count -= batch.Count;
-        if (batch is { IsDurable: true, Result.Status: Errno.Ok })
-        {
             _lastDurable = batch.Last;
         }
-        if (batch.Settle(batch.Result!.Value, batch.Unsettled, Guard, Mismatches) is { } available)
+        bool isDurable = batch.IsDurable;
+        Signal[] waiting = RemoveFirst();
+        if (isDurable)
         {
-            NoteAvailable(available);
+            _kept.MarkDurable(_kept.Executed);
         }
         Send();
+        Executions.Post(default);
+        Array.ForEach(waiting, signal => signal.Set());
+        ResumeThrottled();
+        return true;
+    }
+
+    /// <returns>The batch's waiters.</returns>
+    private Signal[] RemoveFirst()
+    {
+        MutationBatch batch = _batches.Dequeue();
+        if (batch.IsInFlight)
+        {
+            _inFlight--;
+        }
+        _isCoalescing &= batch != _last;
+        Count -= batch.Count;
+        _bytes -= batch.Bytes;
         Signal[] waiting = [.. batch.Waiters];
         batch.Clear();
         _pool.Push(batch);
-        foreach (Signal signal in waiting)
-        {
-            signal.Set();
-        }
+        return waiting;
+    }
+
+    private void ResumeThrottled()
+    {
         while (HasCapacity && _throttled.TryDequeue(out Signal? room))
         {
             room.Set();
         }
+    }
+
+    /// <summary>The replicas lack a kept change, unless a recovery has ended since they said so.</summary>
+    private ValueTask RecoverAsync()
+    {
+        if (_kept.IsEmpty && _recovered is null)
+        {
+            return default;
+        }
+        ValueTask recovered = (_recovered ??= new Latch()).WaitAsync();
+        SettleInOrder();
+        return recovered;
+    }
+
+    private QueuedChanges Undelivered() => new(_kept.First, (int)(_kept.Executed - _kept.First), _grantedNanos,
+        [.. _kept.All.Select(change => (change, (AwaitedMutation?)null)), .. _batches.SelectMany(b => b.Unexecuted)]);
+
+    private async ValueTask DeliverLateAsync()
+    {
+        uint? count = await _late.DeliverAsync(Undelivered());
+        List<Signal> waiting = [];
+        while (_batches.Count > 0)
+        {
+            waiting.AddRange(RemoveFirst());
+        }
+        Restart(count);
+        KnowsBlocksAvailable = false;
+        // Before the queue opens, so that nothing is predicted from the old cache.
+        Mismatches.Post(Mismatch.Late);
+        Latch recovered = _recovered!;
+        _recovered = null;
+        _isDelivering = false;
+        waiting.ForEach(signal => signal.Set());
+        recovered.Set();
+        ResumeThrottled();
+    }
+
+    /// <param name="count">Null if the replicas do not say.</param>
+    private void Restart(uint? count)
+    {
+        HasCount = count is not null;
+        _next = count ?? _kept.Executed;
+        _kept.Reset(_next);
     }
 }

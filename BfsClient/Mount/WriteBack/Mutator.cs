@@ -8,8 +8,8 @@ namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The path of every mutation to the replicas. Under the delegation, one whose result can be predicted is acknowledged
-/// at once and queued; one that may exceed a quota is queued and awaited. Any other waits for the queue to drain, and
-/// is sent by itself.
+/// at once and queued; another is queued and awaited if a batch can carry it. The rest wait for the queue to drain, and
+/// are sent by themselves as durable requests.
 /// </summary>
 internal sealed class Mutator
 {
@@ -18,7 +18,6 @@ internal sealed class Mutator
     private readonly CacheUpdater _updater;
     private readonly MutationQueue _queue;
     private readonly QuotaBudget _quotas;
-    private readonly Syncer _syncer;
     private readonly Delegation? _delegation;
     private readonly Predictor? _predictor;
     private readonly DirectMutations _direct;
@@ -26,31 +25,27 @@ internal sealed class Mutator
     // How many mutations in the queue were not predicted, so that their callers wait for them.
     private int _awaited;
 
-    // Taken before the cache was invalidated, to name the files of late mutations that are refused.
-    private PathSnapshot? _paths;
-
     /// <param name="delegation">Null if the mount never requests it.</param>
     /// <param name="rights">What the replicas let this client do; null if that is everything.</param>
     public Mutator(RpcClient rpc, ClientCache cache, CacheUpdater updater, MutationQueue queue, QuotaBudget quotas,
-        Syncer syncer, Delegation? delegation, ClientInfo? rights)
+        Delegation? delegation, ClientInfo? rights)
     {
         (_rpc, _cache, _updater, _queue) = (rpc, cache, updater, queue);
-        (_quotas, _syncer, _delegation) = (quotas, syncer, delegation);
+        (_quotas, _delegation) = (quotas, delegation);
         _direct = new DirectMutations(cache.Inodes);
         if (delegation is not null)
         {
             _predictor = new Predictor(cache, updater, delegation, _direct, quotas, rights);
             EventPump.Drain(delegation.Grants, areSet => quotas.Reset(areSet, delegation.Extent.IsPartial));
             EventPump.Drain(queue.Mismatches, OnMismatch);
-            EventPump.Drain(queue.LateBatches, _ => OnLateBatch());
         }
     }
 
-    /// <summary>A predicted result was wrong. The payload is the mutation if it did not take effect at all.</summary>
-    public EventQueue<LostMutation?> Mispredictions { get; } = new();
+    /// <summary>Posted when results may differ from their predictions, on which the kernel's cache rests too.</summary>
+    public EventQueue<Unit> Mispredictions { get; } = new();
 
-    /// <summary>Late removals that met another file than predicted have made these orphans.</summary>
-    public EventQueue<FileHandle> UnpredictedOrphans { get; } = new();
+    /// <summary>Posts a file that has not got a write, because that went to its conflict file.</summary>
+    public EventQueue<FileHandle> DivertedWrites { get; } = new();
 
     /// <summary>Mutations that were acknowledged before the replicas had them.</summary>
     public long Predicted { get; private set; }
@@ -96,12 +91,7 @@ internal sealed class Mutator
             bool linksOut = mutation.Op == FileOp.Link && !mutation.SecondDirectory.IsOfSnapshot();
             return new(linksOut ? Errno.EXDEV : Errno.EROFS);
         }
-        if (_queue.Guard.Refuses(mutation))
-        {
-            return new(Errno.EROFS);
-        }
-        _queue.Guard.Begin(mutation, _cache.Inodes.Find(mutation.File)?.Last ?? default);
-        if (mutation.IsBulk || _queue.Guard.Blocks(mutation))
+        if (mutation.IsBulk || mutation.ConflictFile != default)
         {
             return SendDirectAsync(mutation, call);
         }
@@ -119,32 +109,19 @@ internal sealed class Mutator
         {
             return AcknowledgeAsync(mutation, prediction);
         }
-        // Under a partial delegation, a queued mutation that needs another mount's inode would block our own returns.
-        bool mayQueue = (prediction.MayExceedQuota || MayFollowAwaited(mutation.Op)) && !_delegation!.Extent.IsPartial;
-        return mayQueue ? QueueAndWaitAsync(mutation, prediction, call) : SendDirectAsync(mutation, call);
+        bool mayGoOn = (prediction.MayExceedQuota || MayFollowAwaited(mutation.Op)) && !_delegation!.Extent.IsPartial;
+        return mayGoOn && TryPrepare(mutation) is { } queued
+            ? QueueAndWaitAsync(queued, prediction, call) : SendDirectAsync(mutation, call);
     }
 
     /// <summary>Flushes the queue and returns the delegation for good.</summary>
     public ValueTask CloseAsync() => _delegation?.CloseAsync() ?? default;
 
-    /// <summary>
-    /// A power failure has undone operations. Cached data goes too: data with a lost write in it would get the change
-    /// time of the next write.
-    /// </summary>
-    /// <returns>The files' paths before the rollback, for the log.</returns>
-    public PathSnapshot NoteRollback()
-    {
-        PathSnapshot paths = _paths = _cache.Inodes.SnapshotPaths();
-        _cache.Inodes.InvalidateAll();
-        _updater.InvalidateLocalEffects();
-        _delegation?.NoteRollback();
-        return paths;
-    }
-
     /// <summary>Applies the predicted result to the cache and queues the mutation; waits only for room.</summary>
     private async ValueTask<Errno> AcknowledgeAsync(Mutation mutation, Prediction prediction)
     {
-        long number = _cache.Inodes.LastMutation + 1;
+        QueuedMutation queued = new(_cache.Inodes.LastMutation + 1, mutation, prediction.TimeNanos, prediction.Created,
+            FileBefore.Of(_cache.Inodes.Find(mutation.File)?.Last ?? default));
         End(_updater.Begin(mutation), mutation, Errno.Ok, isLeased: true);
         if (prediction.Created != default)
         {
@@ -152,8 +129,7 @@ internal sealed class Mutator
             _delegation!.Extent.Inherit(prediction.Created);
         }
         Predicted++;
-        _paths = null;
-        _queue.Add(number, prediction.TimeNanos, prediction.Created, mutation);
+        _queue.Add(queued);
         _delegation!.Use();
         await _queue.ThrottleAsync();
         return Errno.Ok;
@@ -167,15 +143,59 @@ internal sealed class Mutator
         && op is FileOp.Create or FileOp.Mkdir or FileOp.Mknod or FileOp.Symlink or FileOp.Link or FileOp.SetAttr
             or FileOp.Write or FileOp.WriteParts;
 
-    /// <summary>Only this caller waits for the replicas: prediction goes on for other files.</summary>
-    private async ValueTask<Errno> QueueAndWaitAsync(Mutation mutation, Prediction prediction, CallToken? call)
+    /// <summary>
+    /// Prepares a mutation that was not predicted for the queue, where it need not wait for the replicas' disks. A
+    /// replay must give the same result, so the delegation has to cover it, and a new file takes a reserved inode.
+    /// </summary>
+    /// <returns>Null if it must be sent by itself.</returns>
+    private QueuedMutation? TryPrepare(Mutation mutation)
     {
+        // Under a partial delegation, a queued mutation that needs another mount's inode would block our own returns.
+        bool namesOneFile = mutation.Op is FileOp.Write or FileOp.WriteParts or FileOp.WriteBlocks or FileOp.SetAttr
+            or FileOp.SetExtended or FileOp.ReleaseOrphan;
+        bool changesNames = mutation is CreateMutation or RemoveMutation or RenameMutation or LinkMutation;
+        if (!HasDelegation || !_queue.HasCapacity || mutation.IsBulk || mutation.ConflictFile != default
+            || (mutation.Delivery & Delivery.Durable) != 0
+            || !(namesOneFile ? _delegation!.Extent.Covers(mutation.File) : changesNames && HoldsDrive)
+            || _cache.Inodes.Find(mutation.File)?.Last is not { } known || known.Handle != mutation.File)
+        {
+            return null;
+        }
+        if (mutation is LinkMutation && known.Nlink == 0)
+        {
+            // An unnamed file ends with this mount, so the next mount could not replay its first link.
+            return null;
+        }
+        FileHandle created = default;
+        return mutation is CreateMutation && !_delegation!.TryTakeInode(out created) ? null
+            : new QueuedMutation(_cache.Inodes.LastMutation + 1, mutation, TimeNanos: 0, created, FileBefore.Of(known));
+    }
+
+    /// <summary>Sends the mutation by itself if it has failed only because it was in a batch.</summary>
+    private async ValueTask<(Errno Status, bool IsLeased)> SendQueuedAsync(QueuedMutation queued, CallToken? call)
+    {
+        (Errno status, bool isLeased) = await _queue.AddAndWaitAsync(queued);
+        // After EIO it is not known whether the inode was used.
+        if (queued.Created != default && status != Errno.EIO
+            && (status != Errno.Ok || queued.Mutation.Result.Existed))
+        {
+            _delegation!.ReturnInode(queued.Created);
+        }
+        // By itself it may free more space, recall shares of a quota, and learn which block has changed.
+        bool mayDiffer = status is Errno.EOUTDATED or Errno.ENOSPC or Errno.ECHANGED
+            || (status == Errno.EDQUOT && _delegation!.Extent.IsPartial);
+        return mayDiffer ? await SendAsync(queued.Mutation, call) : (status, isLeased);
+    }
+
+    /// <summary>Only this caller waits for the replicas: prediction goes on for other files.</summary>
+    private async ValueTask<Errno> QueueAndWaitAsync(QueuedMutation queued, Prediction prediction, CallToken? call)
+    {
+        Mutation mutation = queued.Mutation;
         if (!prediction.MayExceedQuota)
         {
             _quotas.TakeUnpredicted(mutation, Delegation.MaxBlocks);
         }
         InodeTable inodes = _cache.Inodes;
-        long number = inodes.LastMutation + 1;
         PendingMutation pending = _updater.Begin(mutation);
         CachedInode? moved = mutation.Op == FileOp.Rename ? inodes.GetOrAdd(prediction.Moved) : null;
         moved?.BeginMutation(inodes.LastMutation, pending.Stamp);
@@ -183,12 +203,7 @@ internal sealed class Mutator
         long time = _delegation!.Clock.Next();
         // Each part of a WriteParts takes a later time.
         _delegation.Clock.Note(time + FileLimits.MaxParts);
-        (Errno status, bool isLeased) = await _queue.AddAndWaitAsync(number, time, mutation);
-        if (status is Errno.EOUTDATED or Errno.ECANCELED)
-        {
-            // It arrived after the delegation had ended. It was not acknowledged, so it can be sent again.
-            (status, isLeased) = await SendAsync(mutation, call);
-        }
+        (Errno status, bool isLeased) = await SendQueuedAsync(queued with { TimeNanos = time }, call);
         _awaited--;
         moved?.EndMutation(inodes.LastMutation, attributes: null);
         End(pending, mutation, status, isLeased);
@@ -196,15 +211,20 @@ internal sealed class Mutator
         return status;
     }
 
-    /// <summary>Sends the mutation by itself, once the replicas have all queued ones.</summary>
+    /// <summary>Has the mutation executed after all queued ones. Nothing that it may change is predicted.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Errno> SendDirectAsync(Mutation mutation, CallToken? call)
     {
+        QueuedMutation? queued = TryPrepare(mutation);
         DirectMutations.Reach reach = _direct.Begin(mutation);
         PendingMutation pending = _updater.Begin(mutation);
         long? epoch = _delegation?.EpochOf(mutation.File);
-        await _queue.FlushAsync();
-        (Errno status, bool isLeased) = await SendAsync(mutation, call);
+        if (queued is null)
+        {
+            await _queue.FlushAsync();
+        }
+        (Errno status, bool isLeased) =
+            await (queued is null ? SendAsync(mutation, call) : SendQueuedAsync(queued.Value, call));
         if (status is not (Errno.Ok or Errno.ECHANGED) && HasDelegation
             && mutation.Op is FileOp.WriteParts or FileOp.WriteBlocks)
         {
@@ -217,7 +237,12 @@ internal sealed class Mutator
             _quotas.TakeUnpredicted(mutation, maxBlocks);
         }
         End(pending, mutation, status, isLeased);
-        if (status == Errno.Ok)
+        if (mutation.ConflictFile != default)
+        {
+            _cache.Data.Invalidate(pending.First);
+            DivertedWrites.Post(mutation.File);
+        }
+        else if (status == Errno.Ok)
         {
             _delegation?.NoteDirectSuccess(mutation, epoch);
         }
@@ -232,15 +257,6 @@ internal sealed class Mutator
 
     private async ValueTask<(Errno Status, bool IsLeased)> SendAsync(Mutation mutation, CallToken? call)
     {
-        if (_queue.Guard.Blocks(mutation))
-        {
-            if (mutation is WriteMutation)
-            {
-                // The write buffer has acknowledged it.
-                PostLoss(mutation, created: default, Errno.ECANCELED);
-            }
-            return (Errno.EIO, false);
-        }
         OpBuffer buffer = _rpc.Rent();
         InvokeResult result =
             await _rpc.InvokeAsync(mutation.Encode(buffer), readOnly: false, buffer.Body, call, mutation.Delivery);
@@ -262,31 +278,17 @@ internal sealed class Mutator
         _rpc.Return(buffer);
     }
 
-    /// <summary>Applies a real or predicted result to the cache, and records what a power failure may undo.</summary>
+    /// <summary>Applies a real or predicted result to the cache.</summary>
     private void End(in PendingMutation pending, Mutation mutation, Errno status, bool isLeased)
     {
-        RenamedFiles renamed = _updater.End(pending, mutation, status, isLeased);
+        _updater.End(pending, mutation, status, isLeased);
         if (status != Errno.Ok)
         {
             return;
         }
         MutationResult result = mutation.Result;
-        foreach (FileHandle file in (ReadOnlySpan<FileHandle>)[mutation.File, mutation.SecondDirectory,
-            result.Created.Handle, result.Unlinked, renamed.Moved, renamed.Exchanged])
-        {
-            _syncer.NoteUnsynced(UnsyncedKind.Mutation, mutation.IsDurable ? default : file);
-        }
         _delegation?.Clock.Note(
             Math.Max(result.Created.CtimeNanos, Math.Max(result.First.CtimeNanos, result.Second.CtimeNanos)));
-    }
-
-    /// <summary>Late mutations may be refused; the log then needs the paths of their files.</summary>
-    private void OnLateBatch()
-    {
-        if (!HasDelegation)
-        {
-            _paths ??= _cache.Inodes.SnapshotPaths();
-        }
     }
 
     private void OnMismatch(Mismatch mismatch)
@@ -296,22 +298,17 @@ internal sealed class Mutator
             // What later mutations put into the cache rests on this result.
             _cache.Inodes.InvalidateAll();
         }
-        if (mismatch.IsAsPredicted)
+        if (mismatch == Mismatch.NoLease)
         {
             return;
         }
-        Mispredicted++;
+        if (mismatch == Mismatch.OtherResult)
+        {
+            Mispredicted++;
+        }
         _updater.InvalidateLocalEffects();
         // Whether the time was wrong or another mount has interfered, a new delegation starts clean.
         _delegation!.Return();
-        PostLoss(mismatch.Mutation, mismatch.Created, mismatch.Status);
-        if (mismatch.Orphan != default)
-        {
-            UnpredictedOrphans.Post(mismatch.Orphan);
-        }
+        Mispredictions.Post(default);
     }
-
-    private void PostLoss(Mutation mutation, FileHandle created, Errno status) =>
-        Mispredictions.Post(status == Errno.Ok ? null
-            : LostMutation.Of(mutation, created, status, _paths ??= _cache.Inodes.SnapshotPaths()));
 }

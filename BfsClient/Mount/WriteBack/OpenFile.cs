@@ -14,10 +14,14 @@ public sealed class OpenFile
     // How many of the inode's losses an fsync has reported through this file.
     private int _seenLosses;
 
+    // How many conflict files the inode had when this was opened.
+    private readonly int _earlierConflicts;
+
     internal OpenFile(OpenInode inode, Credentials opener, OpenMode mode)
     {
         (Inode, Opener, Mode) = (inode, opener, mode);
         (SeenErrors, _seenLosses) = (inode.Writes.ErrorCount, inode.Losses);
+        _earlierConflicts = inode.ConflictFiles.Count;
     }
 
     public FileHandle Handle => Inode.Handle;
@@ -74,6 +78,13 @@ public sealed class OpenFile
     internal bool BypassesPages { get; set; }
 
     internal OpenInode Inode { get; }
+
+    /// <summary>
+    /// Where its writes go, once earlier ones went to a conflict file: one save must not end up in two files. Zero if
+    /// there was no conflict since it was opened.
+    /// </summary>
+    internal FileHandle ConflictFile =>
+        Inode.ConflictFiles.Count > _earlierConflicts ? Inode.ConflictFiles[_earlierConflicts] : default;
 
     internal Credentials Opener { get; }
 

@@ -54,6 +54,9 @@ internal sealed class OpenInode(CachedInode cached)
     /// </summary>
     public long? CreatedInEpoch { get; private set; }
 
+    /// <summary>The files that its late changes went to while it was in use here, in order.</summary>
+    public IReadOnlyList<FileHandle> ConflictFiles { get; private set; } = [];
+
     /// <summary>Null until it is first locked.</summary>
     public LockedFile? Locked { get; private set; }
 
@@ -98,12 +101,7 @@ internal sealed class OpenInode(CachedInode cached)
         return wasDeferred;
     }
 
-    /// <summary>The delegation may be undone, so other mounts may have locked the file.</summary>
-    public void NoteRollback()
-    {
-        CreatedInEpoch = null;
-        Locked?.IsDelegated = false;
-    }
+    public void NoteConflict(FileHandle conflictFile) => ConflictFiles = [.. ConflictFiles, conflictFile];
 
     /// <summary>The next close and the next fsync of each open file fail with EIO.</summary>
     public void NoteLoss()

@@ -5,79 +5,100 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Sends durable requests, and records what a power failure of the replicas may undo until one succeeds. A background
-/// sync follows each record within seconds. That bounds the log, keeps a later failure from being reported for files
-/// that were durable long before, and tells an idle mount of a rollback once the replicas are back.
+/// Makes the queue's mutations durable: for a sync, and in the background soon after they have executed. That bounds
+/// the kept changes, and tells an idle mount of a power failure once the replicas are back.
 /// </summary>
-/// <param name="extent">Null if the mount never requests a delegation.</param>
-/// <param name="self">The credentials of background syncs.</param>
-/// <param name="unsynced">Null if nothing would report a rollback.</param>
-internal sealed class Syncer(RpcClient rpc, MutationQueue queue, DelegationExtent? extent, Credentials self,
-    UnsyncedLog? unsynced, Action<TimeSpan, Action> after)
+internal sealed class Syncer
 {
-    public static readonly TimeSpan SyncDelay = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_syncDelay = TimeSpan.FromSeconds(1);
+
+    /// <summary>So many kept bytes are synced without delay.</summary>
+    private const int SyncBytes = 8 << 20;
+
+    private readonly RpcClient _rpc;
+    private readonly MutationQueue _queue;
+    private readonly KeptChanges _kept;
+    private readonly DelegationExtent? _extent;
+    private readonly byte[] _countChanges;
+    private readonly byte[] _body = new byte[sizeof(uint)];
+    private readonly Action<TimeSpan, Action> _after;
 
     // Separate from the mount's other work: unmounting does not wait for it.
     private readonly BackgroundWork _work = new();
-    private bool _isSyncScheduled;
+    private bool _isScheduled;
+    private bool _isSyncing;
 
-    public UnsyncedLog? Unsynced => unsynced;
-
-    public void NoteUnsynced(UnsyncedKind kind, FileHandle file)
+    /// <param name="extent">Null if the mount never requests a delegation.</param>
+    /// <param name="self">The credentials of background syncs.</param>
+    public Syncer(RpcClient rpc, MutationQueue queue, KeptChanges kept, DelegationExtent? extent, Credentials self,
+        Action<TimeSpan, Action> after)
     {
-        if (unsynced is not null && file != default)
-        {
-            unsynced.Add(kind, file);
-            ScheduleSync();
-        }
+        _rpc = rpc;
+        _queue = queue;
+        _kept = kept;
+        _extent = extent;
+        _countChanges = self.Encode(FileOp.CountChanges);
+        _after = after;
+        EventPump.Drain(queue.Executions, _ => Schedule());
     }
 
-    /// <summary>Waits until all mutations so far are durable, or known to be lost.</summary>
+    /// <summary>Whether all mutations that were acknowledged are durable.</summary>
+    public bool IsClean => _queue.IsEmpty && _kept.IsEmpty;
+
+    /// <summary>Waits until all mutations so far are durable.</summary>
     public async ValueTask<Errno> SyncAsync(Credentials cred, FileHandle file)
     {
-        long last = unsynced?.Last ?? 0;
-        if (!queue.IsEmpty && !extent!.Covers(file))
+        // Another mount may have changes of the file queued, which only an Fsync recalls.
+        if (!_queue.IsEmpty && _extent!.Covers(file) && await _queue.SyncAsync())
         {
-            // Another mount may have changes of the file queued, which only an Fsync recalls.
-            await queue.FlushAsync();
+            return Errno.Ok;
         }
-        Errno status = !queue.IsEmpty && extent!.Covers(file) && await queue.SyncAsync()
-            ? Errno.Ok : await rpc.FsyncAsync(cred, file, Delivery.Durable);
-        if (status == Errno.Ok)
+        if (!_queue.IsEmpty)
         {
-            unsynced?.MarkSynced(last);
+            await _queue.FlushAsync();
         }
-        return status;
+        return await _rpc.FsyncAsync(cred, file, Delivery.Durable);
     }
 
-    /// <summary>A sync that neither delays later mutations nor recalls another mount's delegation.</summary>
-    public async ValueTask SyncInBackgroundAsync(Credentials cred)
+    private void Schedule()
     {
-        long last = unsynced!.Last;
-        await queue.FlushAsync();
-        // EIO is the timeout of a soft mount; any other status is a durable reply.
-        if (await rpc.FsyncAsync(cred, FileHandle.Root, Delivery.Durable | Delivery.NoRecall) != Errno.EIO)
+        if (_kept.Bytes >= SyncBytes)
         {
-            unsynced.MarkSynced(last);
+            Start();
         }
-    }
-
-    private void ScheduleSync()
-    {
-        if (!_isSyncScheduled && !unsynced!.IsEmpty)
+        else if (!_isScheduled && !_kept.IsEmpty)
         {
-            _isSyncScheduled = true;
-            after(SyncDelay, () => _work.Start(RunScheduledSyncAsync()));
+            _isScheduled = true;
+            _after(s_syncDelay, () =>
+            {
+                _isScheduled = false;
+                Start();
+            });
         }
     }
 
-    private async ValueTask RunScheduledSyncAsync()
+    private void Start()
     {
-        if (!unsynced!.IsEmpty)
+        if (!_isSyncing && !_kept.IsEmpty)
         {
-            await SyncInBackgroundAsync(self);
+            _isSyncing = true;
+            _work.Start(SyncInBackgroundAsync());
         }
-        _isSyncScheduled = false;
-        ScheduleSync();
+    }
+
+    /// <summary>Any durable request would do. This one recalls nothing.</summary>
+    private async ValueTask SyncInBackgroundAsync()
+    {
+        InvokeResult result = await _rpc.InvokeAsync(_countChanges, readOnly: false, _body);
+        _isSyncing = false;
+        if (result.Status == Errno.Ok)
+        {
+            Schedule();
+        }
+        else
+        {
+            // The replicas refuse this client. The recovery saves what is kept.
+            await _kept.Gaps.PostAsync(default);
+        }
     }
 }

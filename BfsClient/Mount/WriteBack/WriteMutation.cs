@@ -19,6 +19,7 @@ internal sealed class WriteMutation(WriteBundle bundle, ChunkAttachment? chunk =
     /// The replicas refuse it if the file is shorter. It is left out of a batch, whose changes execute in order.
     /// </summary>
     public ulong MinSizeBytes { get; set; }
+    public override FileHandle ConflictFile => bundle.File.ConflictFile;
 
     public override bool IsBulk => bundle.IsBulk;
 

@@ -39,6 +39,9 @@ internal ref struct Caller
     /// <summary>Of a late change: its mount was unaware of changes after this time, and must not undo them.</summary>
     public long BaseNanos;
 
+    /// <summary>Null unless the operation is counted.</summary>
+    public ChangeTurn? Turn;
+
     /// <summary>The reserved inode to use for a new file; default: allocate one.</summary>
     public FileHandle Reserved;
 

@@ -53,7 +53,9 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         {
             return Errno.EINVAL;
         }
-        Errno status = handles.ResolveToChange(handle, caller, out uint number);
+        Errno status = wanted.Sets(SetAttrMask.Size) || !volume.Has(Feature.LateAttributes)
+            ? handles.ResolveToChange(handle, caller, out uint number)
+            : handles.Resolve(handle, out number);
         if (status == Errno.Ok)
         {
             status = Check(volume.GetInode(number), wanted, caller);

@@ -43,10 +43,7 @@ internal sealed class DelegationConflicts(Volume volume, PartialDelegations part
         return true;
     }
 
-    /// <summary>
-    /// Whether the caller holds all that a Changes touches. A power failure can undo an extension and spare the
-    /// delegation, so its queued changes may meet other clients' later ones although they are in turn.
-    /// </summary>
+    /// <summary>Whether the caller holds all that a Changes touches.</summary>
     /// <param name="arguments">A copy of the reader, positioned at the operation's arguments.</param>
     public bool AreHeld(WireReader arguments)
     {
@@ -90,7 +87,7 @@ internal sealed class DelegationConflicts(Volume volume, PartialDelegations part
                 || (partial.HasShareLeft && argumentBytes <= BfsCore.Limits.MaxOperationBytes);
         }
         // Busy holders would begin again before the next attempt.
-        partial.PauseAll(PartialDelegations.MaxPollGapNanos, caller);
+        partial.PauseAll(RecallDeadline.MaxPollGapNanos, caller);
         return partial.RecallOthers(caller);
     }
 

@@ -40,8 +40,8 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     public bool Admits(FileOp op, WireReader arguments, scoped in Caller caller, bool isOrdered, bool isRead)
     {
         volume.FindOwnDelegation(caller.Client);
-        if (op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.GetSnapshots
-            && volume.Has(Feature.Snapshots))
+        if ((op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.GetSnapshots
+            && volume.Has(Feature.Snapshots)) || (op == FileOp.CountChanges && volume.Has(Feature.CountedChanges)))
         {
             return true;
         }
@@ -55,11 +55,29 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
             || op is FileOp.Recall or FileOp.Return || (op == FileOp.KeepOpen && caller.Has(Rule.RetainedFiles));
     }
 
-    /// <summary>Whether a Changes is the holder's next one. Several are in flight, and must execute in order.</summary>
+    /// <summary>Whether an uncounted Changes is the holder's next one.</summary>
     /// <param name="before">How many changes precede it under this delegation.</param>
+    public bool IsInTurn(ulong before, scoped in Caller caller) =>
+        IsHolder(caller) ? before == volume.Super.DelegatedChanges : partial.IsInTurn(before);
+
+    /// <summary>Whether the caller's delegation covers all that a Changes touches.</summary>
     /// <param name="arguments">A copy of the reader, positioned at the operation's arguments.</param>
-    public bool IsInTurn(ulong before, WireReader arguments, scoped in Caller caller) => IsHolder(caller)
-        ? before == volume.Super.DelegatedChanges : partial.IsInTurn(before) && conflicts.AreHeld(arguments);
+    public bool Covers(WireReader arguments, scoped in Caller caller) =>
+        IsHolder(caller) || (volume.Own.Exists && conflicts.AreHeld(arguments));
+
+    /// <summary>An ordered request shows that a recalled holder is still at work.</summary>
+    public void NoteHeard(scoped in Caller caller)
+    {
+        if (IsHolder(caller) && volume.Super.RecalledNanos != 0)
+        {
+            volume.ChangeSuper().HeardNanos = caller.ElapsedNanos;
+        }
+        else if (volume.Super.Delegations.ActiveSlotOf(caller.Client) is >= 0 and var slot
+            && volume.GetDelegation(slot).RecalledNanos != 0)
+        {
+            volume.ChangeDelegation(slot).HeardNanos = caller.ElapsedNanos;
+        }
+    }
 
     public void CountChanges(uint count, scoped in Caller caller)
     {
@@ -246,16 +264,33 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         if (super.RecalledNanos == 0)
         {
             volume.ChangeSuper().RecalledNanos = caller.ElapsedNanos;
+            if (volume.Has(Feature.PatientRecalls))
+            {
+                volume.ChangeSuper().PolledNanos = caller.ElapsedNanos;
+            }
             volume.Touched?.Change(DelegationPart);
             return Errno.EDELEGATED;
         }
-        if (caller.ElapsedNanos - super.RecalledNanos < PartialDelegations.RecallNanos)
+        if (!IsRecallOverdue(caller.ElapsedNanos))
         {
             return Errno.EDELEGATED;
         }
         _silent.Add((int)super.DelegatedTo - 1);
         End(caller.ElapsedNanos, caller.ElapsedNanos + MaxPauseNanos);
         return Errno.Ok;
+    }
+
+    private bool IsRecallOverdue(long nowNanos)
+    {
+        if (!volume.Has(Feature.PatientRecalls))
+        {
+            return nowNanos - volume.Super.RecalledNanos >= RecallDeadline.FixedNanos;
+        }
+        ref Superblock super = ref volume.ChangeSuper();
+        // The recall may have begun in an earlier version, which noted no repetitions.
+        super.PolledNanos = Math.Max(super.PolledNanos, super.RecalledNanos);
+        return RecallDeadline.Poll(volume, nowNanos, ref super.RecalledNanos, ref super.PolledNanos,
+            ref super.HeardNanos);
     }
 
     private bool IsSelective(ref WireReader reader) =>

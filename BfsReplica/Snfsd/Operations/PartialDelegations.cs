@@ -10,13 +10,7 @@ namespace BfsReplica.Snfsd;
 internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceCheck space,
     HandleResolver handles, long holderBlocks)
 {
-    /// <summary>How long a holder may take to write back its changes after a recall.</summary>
-    public const long RecallNanos = 2 * Timestamps.NanosPerSecond;
-
     public const long RevocationPauseNanos = 600 * Timestamps.NanosPerSecond;
-
-    /// <summary>A longer gap between refusals counts as this much: the replicas may have been unavailable.</summary>
-    public const long MaxPollGapNanos = Timestamps.NanosPerSecond / 2;
 
     /// <summary>A wait adds this multiple to its holder's debt, so others wait at most an eighth of the time.</summary>
     private const long DebtPerWait = 8;
@@ -25,7 +19,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     private const long MinWaitNanos = 10_000_000;
 
     /// <summary>With more debt a client has no delegation.</summary>
-    private const long MaxDebtNanos = DebtPerWait * RecallNanos;
+    private const long MaxDebtNanos = DebtPerWait * RecallDeadline.FixedNanos;
 
     /// <summary>A mount returns an idle delegation far sooner, so the holder has probably died.</summary>
     private const long AbandonedNanos = 30 * Timestamps.NanosPerSecond;
@@ -159,12 +153,14 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
             Math.Max(Table.PausedUntilNanos, caller.ElapsedNanos + nanos);
 
     /// <summary>
-    /// A new mount does not inherit the pause of a revoked one, but only the debt that the longest wait can leave.
+    /// Before <see cref="Feature.PatientRecalls"/>, a revocation cost a long pause. A new mount does not inherit that,
+    /// but only the debt that the longest wait can leave.
     /// </summary>
     public void ShortenPause(scoped in Caller caller)
     {
-        long latest = caller.ElapsedNanos + MaxDebtNanos + (DebtPerWait * RecallNanos);
-        if (Table.SlotOf(caller.Client) is >= 0 and var slot && Table.Slots[slot].DebtUntilNanos > latest)
+        long latest = caller.ElapsedNanos + (2 * MaxDebtNanos);
+        if (!volume.Has(Feature.PatientRecalls) && Table.SlotOf(caller.Client) is >= 0 and var slot
+            && Table.Slots[slot].DebtUntilNanos > latest)
         {
             volume.ChangeSuper().Delegations.Slots[slot].DebtUntilNanos = latest;
         }
@@ -284,14 +280,20 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
             (held.RecalledNanos, held.PolledNanos) = (Math.Max(1, caller.ElapsedNanos), caller.ElapsedNanos);
             volume.Touched?.Change(DelegationWire.RecallPart(slot));
         }
-        held.RecalledNanos += Math.Max(0, caller.ElapsedNanos - held.PolledNanos - MaxPollGapNanos);
-        held.PolledNanos = caller.ElapsedNanos;
-        if (caller.ElapsedNanos - held.RecalledNanos < RecallNanos)
+        if (!RecallDeadline.Poll(volume, caller.ElapsedNanos, ref held.RecalledNanos, ref held.PolledNanos,
+            ref held.HeardNanos))
         {
             return false;
         }
         ref long debtUntil = ref volume.ChangeSuper().Delegations.Slots[slot].DebtUntilNanos;
-        debtUntil = Math.Max(debtUntil, caller.ElapsedNanos + MaxDebtNanos + pauseNanos);
+        if (pauseNanos > 0 && volume.Has(Feature.PatientRecalls))
+        {
+            ChargeWait(slot, caller);
+        }
+        else
+        {
+            debtUntil = Math.Max(debtUntil, caller.ElapsedNanos + MaxDebtNanos + pauseNanos);
+        }
         _silent.Add(Table.Slots[slot].Client - 1);
         volume.EndDelegation(slot);
         return true;
@@ -302,8 +304,8 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         if (volume.GetDelegation(slot).RecalledNanos is not 0 and var recalled)
         {
             ref long debtUntil = ref volume.ChangeSuper().Delegations.Slots[slot].DebtUntilNanos;
-            debtUntil = Math.Max(debtUntil, caller.ElapsedNanos)
-                + (DebtPerWait * Math.Clamp(caller.ElapsedNanos - recalled, MinWaitNanos, RecallNanos));
+            long waited = Math.Clamp(caller.ElapsedNanos - recalled, MinWaitNanos, RecallDeadline.TotalNanos(volume));
+            debtUntil = Math.Max(debtUntil, caller.ElapsedNanos) + (DebtPerWait * waited);
         }
     }
 }

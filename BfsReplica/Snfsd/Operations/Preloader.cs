@@ -15,6 +15,7 @@ internal sealed class Preloader(Volume volume, Footprint footprint)
         var reader = new WireReader(operation);
         var op = (FileOp)reader.U16();
         reader.Bytes((2 + reader.U16()) * sizeof(uint));
+        _ = ChangeTurn.Read(volume, ref op, ref reader);
         if (op == FileOp.Changes)
         {
             if (!isInBatch)

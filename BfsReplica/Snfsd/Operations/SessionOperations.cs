@@ -2,9 +2,9 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>What a mount holds while it runs: KeepOpen, ReleaseOrphan and ReclaimOrphans.</summary>
+/// <summary>What a mount holds while it runs: KeepOpen, ReleaseOrphan, ReclaimOrphans and CountChanges.</summary>
 internal sealed class SessionOperations(Volume volume, HandleResolver handles, InodeReclaimer reclaimer,
-    DelegationOperations delegation, LockOperations locks)
+    DelegationOperations delegation, LockOperations locks, SpaceCheck space)
 {
     /// <summary>The client has these files open, and may open others.</summary>
     public Errno KeepOpen(ref WireReader reader, scoped in Caller caller)
@@ -63,6 +63,21 @@ internal sealed class SessionOperations(Volume volume, HandleResolver handles, I
             return Errno.EAGAIN;
         }
         return reader.Ok ? Errno.Ok : Errno.EINVAL;
+    }
+
+    /// <summary>A mount asks before its first counted change, so this sets up the counts.</summary>
+    public Errno CountChanges(scoped in Caller caller, ref WireWriter body)
+    {
+        if (!ChangeCounts.Exist(volume))
+        {
+            if (!space.HasBlocks(1, caller, forName: true, Reach.Wide))
+            {
+                return Errno.ENOSPC;
+            }
+            ChangeCounts.Add(volume, caller.Client, 0);
+        }
+        body.U32(ChangeCounts.Of(volume, caller.Client));
+        return Errno.Ok;
     }
 
     /// <summary>Releases what a client holds whose session the administrators have ended.</summary>

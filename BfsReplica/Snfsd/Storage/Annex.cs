@@ -11,6 +11,7 @@ internal enum AnnexPage
     Chunks = 3,
     Quotas = 4,
     BlockTurns = 5,
+    ChangeCounts = 6,
 }
 
 /// <summary>

@@ -95,6 +95,9 @@ internal struct PartialDelegation
     public ushort Ends;
 
     public RecalledInodes Recalled;
+
+    /// <summary>When its holder last sent a request during a recall. Zero before version 10.</summary>
+    public long HeardNanos;
 }
 
 [InlineArray(DelegationWire.MaxRecalled)]

@@ -143,6 +143,15 @@ internal enum Feature
 
     /// <summary>A write may require a least size of its file; see <c>WriteFlags</c>.</summary>
     OrderedWrites = 10,
+
+    /// <summary>The replicas count each client's changes; see <see cref="ChangeCounts"/>.</summary>
+    CountedChanges = 10,
+
+    /// <summary>A recall waits for a holder that keeps working; see <see cref="RecallDeadline"/>.</summary>
+    PatientRecalls = 10,
+
+    /// <summary>A late change of mode, owner or times executes, because it destroys no data.</summary>
+    LateAttributes = 10,
 }
 
 /// <summary>

@@ -142,6 +142,12 @@ internal struct Superblock
     /// <summary>The date at which the administrators made the drive read-only; 0: it is not.</summary>
     public long SealedNanos;
 
+    /// <summary>When the recall of the whole drive was last repeated. Zero before version 10.</summary>
+    public long PolledNanos;
+
+    /// <summary>When its holder last sent a request during that recall.</summary>
+    public long HeardNanos;
+
     public readonly bool IsSealed => SealedNanos != 0;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>

@@ -47,10 +47,9 @@ internal sealed class MountNode : SimNode
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
         _chunks = config.Data == DataLayout.Pages ? null : NewChunkClient(config, random.Fork());
-        // With a queue for rollbacks the mount syncs in the background, as a relay does.
         MountStackOptions files = MountStackOptions.For(options, new Caller(0, 0), Invoker) with
         {
-            Rollbacks = Invoker.Rollbacks,
+            Host = $"host{index}",
             MaxInodes = caches.Inodes,
             Chunks = _chunks,
             HasVersion8 = () => !Invoker.IsOfEarlierRelease && Invoker.Client.HasVersion8,
@@ -62,6 +61,7 @@ internal sealed class MountNode : SimNode
             PublicKey = key.PublicKey;
         }
         _stack = new MountStack(Invoker, files, NowMicros, After, Log);
+        EventPump.Drain(_stack.Conflicts, _ => LostMutations++);
         Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
         FuseSessionOptions session = new()
         {
@@ -114,7 +114,7 @@ internal sealed class MountNode : SimNode
 
     public long Mispredicted => _stack.Mutator.Mispredicted;
 
-    public long LostMutations => _stack.LostMutations;
+    public long LostMutations { get; private set; }
 
     /// <summary>Called when a lost change makes it read-only.</summary>
     public Action? Stopped { get; set; }
@@ -123,7 +123,7 @@ internal sealed class MountNode : SimNode
     public bool IsAttended { get; set; } = true;
 
     /// <summary>Whether a lost change has kept it read-only at some time since then.</summary>
-    public bool WasStoppedSince(long micros) => _stack.IsStopped || _resumedMicros >= micros;
+    public bool WasStoppedSince(long micros) => _resumedMicros >= micros;
 
     /// <summary>Whether it has become read-only since then.</summary>
     public bool HasStoppedSince(long micros) => _stoppedMicros >= micros;
@@ -180,7 +180,6 @@ internal sealed class MountNode : SimNode
     public async Task AcceptLossesAsync()
     {
         await EnterLoopAsync();
-        _ = await _stack.ResumeAsync(new CallToken());
         await Kernel.Scheduler.SleepAsync(1);
     }
 

@@ -1,0 +1,251 @@
+using System.Globalization;
+using System.Text;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsCore;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.WriteBack;
+
+/// <summary>
+/// Names and creates conflict files. It asks the replicas for all that it needs, because the cache and the key table
+/// would wait for the queue that is recovering.
+/// </summary>
+/// <param name="rpc">Below the <see cref="DurableInvoker"/>.</param>
+/// <param name="unlock">Opens the keyring of an encrypted directory with this mark; null without a grant.</param>
+/// <param name="host">This machine's name.</param>
+internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMark, KeyChain?> unlock, string host)
+{
+    /// <summary>Only its owner may use a copy: the original's group and ACL are not known.</summary>
+    private const uint CopyMode = 0x180;
+
+    private const int MaxHostLength = 64;
+
+    /// <summary>A name is tried with a number behind it until it is free, so often.</summary>
+    private const int MaxNumber = 1000;
+
+    private readonly Dictionary<uint, KeyChain?> _keys = [];
+    private readonly byte[] _operation = new byte[Limits.MaxOperationBytes];
+    private readonly byte[] _body = new byte[Limits.MaxResultBytes];
+    private int _bodyBytes;
+
+    /// <summary>The replicas no longer serve this mount, so no answer of this delivery says anything.</summary>
+    public bool HasFailed { get; private set; }
+
+    private WireReader Body => new(_body.AsSpan(0, _bodyBytes));
+
+    /// <summary>A delivery begins. Keyrings may have changed since the last.</summary>
+    public void Begin()
+    {
+        _keys.Clear();
+        HasFailed = false;
+    }
+
+    /// <summary>A free name for a conflict file, in the next directory of the change's path that exists.</summary>
+    /// <returns>Null if none is left. An encrypted file never leaves its encrypted directory.</returns>
+    public async ValueTask<Place?> NextPlaceAsync(LateChange change)
+    {
+        while (change.Tried < change.Path.Length)
+        {
+            FileHandle directory = change.Path[change.Tried++].Directory;
+            if (await AskAsync(FileOp.GetAttr, change, directory) != Errno.Ok)
+            {
+                continue;
+            }
+            FileAttributes found = Body.Attributes();
+            if (found.Nlink > 0 && found.Encryption.SharesKeysWith(change.Before.Mark)
+                && await FindFreeNameAsync(change, found) is { } name)
+            {
+                return new Place(found.Handle, name);
+            }
+        }
+        return null;
+    }
+
+    /// <summary>Creates a conflict file with the content that a change builds on, as far as that still exists.</summary>
+    /// <returns>Null if no directory takes it.</returns>
+    public async ValueTask<(FileHandle File, Place Place)?> CreateCopyAsync(LateChange change)
+    {
+        while (await NextPlaceAsync(change) is { } place)
+        {
+            // With the same salt, the original's ciphertext is valid in the copy.
+            CreateMutation create = new(FileOp.Create, change.Credentials, place.Directory, place.Name, CopyMode)
+            {
+                Salt = change.Before.Mark.Exists ? change.Before.Mark.Salt : null,
+            };
+            if (await MutateAsync(create) == Errno.Ok)
+            {
+                FileHandle copy = create.Result.Created.Handle;
+                await CopyContentAsync(change, copy);
+                return (copy, place);
+            }
+        }
+        return null;
+    }
+
+    /// <summary>For people.</summary>
+    /// <param name="instead">Another place in a directory of the change's path.</param>
+    public async ValueTask<string> PathOfAsync(LateChange change, Place? instead = null)
+    {
+        PathStep[] path = change.Path;
+        if (instead is not null)
+        {
+            path = path[(change.Tried - 1)..];
+            path[0] = path[0] with { Name = instead.Name };
+        }
+        List<string> names = [];
+        foreach (PathStep step in path.Reverse())
+        {
+            names.Add(step.Name.Length == 0 ? "..." : PrintableName.Of(await PlainNameAsync(change, step) ?? step.Name));
+        }
+        return "/" + string.Join('/', names);
+    }
+
+    private async ValueTask<byte[]?> FindFreeNameAsync(LateChange change, FileAttributes directory)
+    {
+        DirectoryKey? key = directory.IsEncrypted ? (await KeysOfAsync(change))?.Find(directory.Encryption.Key) : null;
+        if (directory.IsEncrypted && key is null)
+        {
+            return null;
+        }
+        byte[] original = await PlainNameAsync(change, change.Path[0]) is { Length: > 0 } known ? known
+            : Encoding.UTF8.GetBytes($"inode-{change.File.Inode}");
+        for (int number = 1; number <= MaxNumber; number++)
+        {
+            byte[] suffix = SuffixOf(change, number);
+            byte[] name = [.. Shorten(original, FileLimits.MaxNameBytes - suffix.Length), .. suffix];
+            name = key?.EncryptName(directory.Encryption.Salt, name) ?? name;
+            Errno status = await AskAsync(FileOp.Lookup, change, directory.Handle, name);
+            if (status != Errno.Ok)
+            {
+                return status == Errno.ENOENT ? name : null;
+            }
+        }
+        return null;
+    }
+
+    /// <summary>The time is that of the change, in UTC. No character of it is forbidden on Windows.</summary>
+    private byte[] SuffixOf(LateChange change, int number)
+    {
+        DateTime time = DateTime.UnixEpoch.AddTicks(Math.Max(change.TimeNanos, change.BaseNanos) / 100);
+        string machine = string.Concat(host.Take(MaxHostLength).Select(c => char.IsAsciiLetterOrDigit(c) ? c : '-'));
+        string suffix = string.Create(CultureInfo.InvariantCulture, $".conflict-{machine}-{time:yyyyMMdd-HHmmss}");
+        return Encoding.ASCII.GetBytes(number == 1 ? suffix : $"{suffix}-{number}");
+    }
+
+    /// <summary>Cuts a name before a character of UTF-8, not within one.</summary>
+    private static byte[] Shorten(byte[] name, int maxBytes)
+    {
+        int length = Math.Min(name.Length, maxBytes);
+        while (length > 0 && length < name.Length && (name[length] & 0xC0) == 0x80)
+        {
+            length--;
+        }
+        return name[..length];
+    }
+
+    private async ValueTask<byte[]?> PlainNameAsync(LateChange change, PathStep step) =>
+        step.Mark.Exists ? (await KeysOfAsync(change))?.DecryptName(step.Mark, step.Name) : step.Name;
+
+    private async ValueTask<KeyChain?> KeysOfAsync(LateChange change)
+    {
+        if (Array.Find(change.Path, step => step.Mark.IsRoot) is not { } root)
+        {
+            return null;
+        }
+        if (!_keys.TryGetValue(root.Mark.Keyring, out KeyChain? keys))
+        {
+            Errno status =
+                await AskAsync(FileOp.GetExtended, change, root.Directory, KeyringLayout.AttributeName.ToArray());
+            keys = status == Errno.Ok && Keyring.Parse(Body.ToEnd()) is { } ring ? unlock(ring, root.Mark) : null;
+            _keys[root.Mark.Keyring] = keys;
+        }
+        return keys;
+    }
+
+    /// <summary>
+    /// Copies the bytes below the length that this mount knew. They are the present ones: the replicas keep no earlier
+    /// version. A large file would hold up all other changes, so its copy gets only what this mount has written.
+    /// </summary>
+    private async ValueTask CopyContentAsync(LateChange change, FileHandle copy)
+    {
+        ulong size = Math.Min(change.Before.SizeBytes, change.NewSize ?? ulong.MaxValue);
+        bool isEncrypted = change.Before.Mark.Exists;
+        for (ulong offset = 0; offset < size && size <= BlockPrediction.MaxWrittenBytes;
+            offset += FileLimits.MaxTransferBytes)
+        {
+            if (await ReadAsync(change, offset) != Errno.Ok)
+            {
+                return;
+            }
+            int length = (int)Math.Min((ulong)_bodyBytes, size - offset);
+            if (isEncrypted && length < _bodyBytes)
+            {
+                // A part of a block cannot be decrypted.
+                length -= length % EncryptedBlocks.StoredBytes;
+            }
+            if (length == 0 || await MutateAsync(WriteOf(change, copy, offset, _body.AsSpan(0, length))) != Errno.Ok)
+            {
+                return;
+            }
+        }
+    }
+
+    private static OpaqueMutation WriteOf(LateChange change, FileHandle copy, ulong offset, ReadOnlySpan<byte> data)
+    {
+        if (!change.Before.Mark.Exists)
+        {
+            return new(FileOp.Write, change.Credentials, copy, [.. BitConverter.GetBytes(offset), 0, .. data]);
+        }
+        using BlockUpdate update = new();
+        data.CopyTo(update.Add(offset / EncryptedBlocks.StoredBytes, data.Length));
+        byte[] arguments = new byte[update.ArgumentBytes];
+        WireWriter writer = new(arguments);
+        update.WriteArguments(ref writer);
+        return new(FileOp.WriteBlocks, change.Credentials, copy, arguments[..writer.Length]);
+    }
+
+    private ValueTask<Errno> ReadAsync(LateChange change, ulong offset)
+    {
+        WireWriter writer = Begin(FileOp.Read, change, change.File);
+        writer.U64(offset);
+        writer.U32(FileLimits.MaxTransferBytes);
+        return InvokeAsync(writer.Length, readOnly: true);
+    }
+
+    private ValueTask<Errno> AskAsync(FileOp op, LateChange change, FileHandle file, byte[]? name = null)
+    {
+        WireWriter writer = Begin(op, change, file);
+        if (name is not null)
+        {
+            writer.Name(name);
+        }
+        return InvokeAsync(writer.Length, readOnly: true);
+    }
+
+    private async ValueTask<Errno> MutateAsync(Mutation mutation)
+    {
+        WireWriter writer = new(_operation);
+        mutation.Write(ref writer);
+        Errno status = await InvokeAsync(writer.Length, readOnly: false);
+        return mutation.ReadResult(status, Body);
+    }
+
+    private WireWriter Begin(FileOp op, LateChange change, FileHandle file)
+    {
+        WireWriter writer = new(_operation);
+        change.Credentials.Write(ref writer, op);
+        writer.Handle(file);
+        return writer;
+    }
+
+    private async ValueTask<Errno> InvokeAsync(int bytes, bool readOnly)
+    {
+        InvokeResult result = await rpc.InvokeAsync(_operation.AsMemory(0, bytes), readOnly, _body, call: null,
+            readOnly ? Delivery.Priority : Delivery.Priority | Delivery.Durable);
+        _bodyBytes = result.BodyBytes;
+        HasFailed |= result.Status == Errno.EIO;
+        return result.Status;
+    }
+}

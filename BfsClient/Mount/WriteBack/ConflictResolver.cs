@@ -1,0 +1,251 @@
+using BfsClient.Mount.Async;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.WriteBack;
+
+/// <summary>What has become of a late change that the replicas refused as it was.</summary>
+internal enum Resolution
+{
+    /// <summary>It went to a conflict file.</summary>
+    Diverted,
+
+    /// <summary>It had no data, and was left out.</summary>
+    Skipped,
+
+    /// <summary>No directory has taken it, so it is saved for the next mount.</summary>
+    Saved,
+}
+
+/// <param name="Path">Of the file that the change was for.</param>
+/// <param name="Status">The replicas' last error.</param>
+/// <param name="File">The file that does not have the change, if there is one.</param>
+internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, Errno Status, FileHandle File)
+{
+    /// <summary>The conflict file's path.</summary>
+    public string CopyPath { get; init; } = "";
+
+    /// <summary>The conflict file, if it takes the place of <see cref="File"/>; else zero.</summary>
+    public FileHandle Copy { get; init; }
+
+    /// <summary>For the log and the status.</summary>
+    public override string ToString() => Resolution switch
+    {
+        Resolution.Diverted => $"{Path}: this machine's version is in {CopyPath}",
+        Resolution.Skipped when Status is Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE or Errno.ENOTEMPTY =>
+            $"{Path}: {Action} was skipped, because another machine had changed it",
+        Resolution.Skipped => $"{Path}: {Action} was skipped, because the drive refused it ({Status})",
+        _ => $"{Path}: the drive refused this machine's version ({Status}); it is saved, and the next mount sends it",
+    };
+
+    private string Action => Op switch
+    {
+        FileOp.Unlink or FileOp.Rmdir => "its removal",
+        FileOp.Rename => "a rename to this name",
+        FileOp.Link => "a link under this name",
+        _ => "a change of its attributes",
+    };
+}
+
+/// <summary>
+/// Alters a late change that the replicas have refused, and the later ones that depend on it, so that no data is lost
+/// on either side (docs/reference/semantics.md, "Conflicts"). Each call brings the change closer to its end: it gets
+/// the next directory of its path, or becomes void.
+/// </summary>
+internal sealed class ConflictResolver(ConflictFiles files)
+{
+    public EventQueue<Conflict> Conflicts { get; } = new();
+
+    /// <summary>The changes that no directory has taken, and those that depend on them, in order.</summary>
+    public List<LateChange> Refused { get; } = [];
+
+    /// <summary>A delivery begins.</summary>
+    public void Begin() => files.Begin();
+
+    /// <param name="pending">Begins with the refused change.</param>
+    /// <returns>EIO if the replicas no longer serve this mount.</returns>
+    public async ValueTask<Errno> ResolveAsync(Queue<LateChange> pending, Errno status)
+    {
+        LateChange change = pending.Peek();
+        if (change.Before.IsNameless)
+        {
+            // A temporary file, which ends with its last descriptor.
+            change.IsVoid = true;
+        }
+        else if (change.ChangesContent)
+        {
+            await DivertContentAsync(pending, status);
+        }
+        else if (change.Target is not null && !change.Exchanges && !HasLostSource(change, status)
+            && await files.NextPlaceAsync(change) is { } place)
+        {
+            change.FirstTarget ??= change.Target;
+            change.Target = place;
+            Protect(change);
+        }
+        else if (change.IsCreation)
+        {
+            await RefuseAsync(pending, change.Created, status);
+        }
+        else
+        {
+            await SkipAsync(pending, status);
+        }
+        return files.HasFailed ? Errno.EIO : Errno.Ok;
+    }
+
+    /// <param name="created">The file that it has created, if any.</param>
+    public async ValueTask NoteExecutedAsync(LateChange change, FileHandle created, IEnumerable<LateChange> later)
+    {
+        if (change.IsVoid)
+        {
+            return;
+        }
+        if (change.IsCreation && created != change.Created)
+        {
+            foreach (LateChange next in later)
+            {
+                next.Redirect(change.Created, created);
+            }
+        }
+        if (change.FirstTarget is { } first)
+        {
+            Follow(later, first, change.Target);
+            Conflict conflict = await DescribeAsync(Resolution.Diverted, change, Errno.Ok, file: default);
+            Conflicts.Post(conflict with { CopyPath = await files.PathOfAsync(change, change.Target) });
+        }
+    }
+
+    /// <summary>A rename to a new name can conflict only with its source.</summary>
+    private static bool HasLostSource(LateChange change, Errno status) =>
+        change is { Op: FileOp.Rename, FirstTarget: not null } && status is Errno.EOUTDATED;
+
+    private static void Protect(LateChange change)
+    {
+        if (change.Op == FileOp.Rename)
+        {
+            change.ForbidReplacing();
+        }
+        if (change.Target!.Directory != change.FirstTarget!.Directory)
+        {
+            change.MakePrivate();
+        }
+    }
+
+    /// <summary>Later changes expect this mount's file under a name. It has another, or none.</summary>
+    private static void Follow(IEnumerable<LateChange> later, Place name, Place? actual)
+    {
+        foreach (LateChange next in later.Where(next => !next.IsVoid))
+        {
+            if (next.Target == name && actual is not null)
+            {
+                next.Target = actual;
+            }
+            else if (next.Target == name)
+            {
+                return;
+            }
+            else if (next.Source == name)
+            {
+                next.Source = actual ?? name;
+                next.IsVoid = actual is null;
+                if (actual is not null || next.Target is null)
+                {
+                    return;
+                }
+                // The file would have moved on.
+                name = next.Target;
+            }
+        }
+    }
+
+    private async ValueTask DivertContentAsync(Queue<LateChange> pending, Errno status)
+    {
+        LateChange change = pending.Peek();
+        FileHandle file = change.File;
+        if (change.IsOnCopy || await files.CreateCopyAsync(change) is not var (copy, place))
+        {
+            await RefuseAsync(pending, file, status);
+            return;
+        }
+        Conflict conflict = await DescribeAsync(Resolution.Diverted, change, status, file);
+        conflict = conflict with { Copy = copy, CopyPath = await files.PathOfAsync(change, place) };
+        foreach (LateChange next in pending)
+        {
+            next.IsOnCopy |= next.Redirect(file, copy);
+        }
+        Conflicts.Post(conflict);
+    }
+
+    /// <summary>Takes the changes of a file out, and those below it if it is a directory.</summary>
+    private async ValueTask RefuseAsync(Queue<LateChange> pending, FileHandle file, Errno status)
+    {
+        if (files.HasFailed)
+        {
+            return;
+        }
+        LateChange change = pending.Peek();
+        Conflict conflict = await DescribeAsync(Resolution.Saved, change, status, file);
+        change.Target = change.FirstTarget ?? change.Target;
+        HashSet<FileHandle> missing = [file];
+        foreach (LateChange next in pending.Where(next => !next.IsVoid))
+        {
+            if (next == change || next.Handles.Any(missing.Contains))
+            {
+                Refused.Add(new LateChange(next.Encode(), next.BaseNanos)
+                {
+                    Path = next.Path,
+                    NeedsCopy = next.ChangesContent,
+                });
+                next.IsVoid = true;
+                if (next.IsCreation)
+                {
+                    missing.Add(next.Created);
+                }
+            }
+        }
+        if (change.Target is { } name)
+        {
+            Follow(pending, name, actual: null);
+        }
+        Conflicts.Post(conflict);
+    }
+
+    private async ValueTask SkipAsync(Queue<LateChange> pending, Errno status)
+    {
+        if (files.HasFailed)
+        {
+            return;
+        }
+        LateChange change = pending.Peek();
+        change.IsVoid = true;
+        if ((change.FirstTarget ?? change.Target) is { } name)
+        {
+            Follow(pending, name, actual: null);
+            if (status is not (Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE) || change.Exchanges)
+            {
+                KeepAllFiles(pending);
+            }
+        }
+        // What was to be removed is gone already.
+        if (change.Op != FileOp.ReleaseOrphan && !(change.IsRemoval && status is Errno.ENOENT or Errno.ESTALE))
+        {
+            Conflicts.Post(await DescribeAsync(Resolution.Skipped, change, status, file: default));
+        }
+    }
+
+    /// <summary>A file lacks a name that its program relies on, so any other name may be its last.</summary>
+    private static void KeepAllFiles(IEnumerable<LateChange> later)
+    {
+        foreach (LateChange next in later)
+        {
+            next.IsVoid |= next.IsRemoval;
+            if (next.Op == FileOp.Rename)
+            {
+                next.ForbidReplacing();
+            }
+        }
+    }
+
+    private async ValueTask<Conflict> DescribeAsync(Resolution resolution, LateChange change, Errno status,
+        FileHandle file) => new(resolution, change.Op, await files.PathOfAsync(change), status, file);
+}
