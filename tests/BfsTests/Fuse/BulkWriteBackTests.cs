@@ -230,7 +230,7 @@ public sealed class BulkWriteBackTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Bulk_writes_that_a_power_failure_undoes_are_reported(bool delegates)
+    public void Bulk_writes_survive_a_power_failure(bool delegates)
     {
         OpenFile file = Start(delegates);
         Assert.Equal(Errno.Ok, _mount.Fsync(file));
@@ -238,7 +238,8 @@ public sealed class BulkWriteBackTests : IDisposable
         _drive.Idle(0.05);
         _drive.LosePower();
         Write(file, 2 * MiB, Data(4096));
-        Assert.Equal((Errno.EIO, Errno.Ok), (_mount.Fsync(file), _mount.Fsync(file)));
+        Assert.Equal(Errno.Ok, _mount.Fsync(file));
+        AssertStored(file, [.. Data(2 * MiB), .. Data(4096)]);
     }
 
     [Fact]
@@ -273,24 +274,10 @@ public sealed class BulkWriteBackTests : IDisposable
         Assert.Equal((Errno.Ok, before + 1), (_mount.Fsync(file), _drive[0].Log.Count));
         // The drive is clean, so sync(2) does not wait for the replicas.
         Assert.Equal((Errno.Ok, before + 1), (_drive.Wait(_mount.Files.SyncFsAsync()), _drive[0].Log.Count));
-        _mount.Mkdir("lost");
+        _mount.Mkdir("unsynced");
         _drive.Idle(0.05);
         _drive.LosePower();
         Assert.Equal(Errno.Ok, _mount.Fsync(file));
         AssertStored(file, data);
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_durable_write_reports_an_earlier_loss(bool late)
-    {
-        _drive.ReportsLossLate = late;
-        OpenFile file = Start(delegates: false);
-        Assert.Equal(Errno.Ok, _mount.Fsync(file));
-        _mount.Write(file, 0, "lost");
-        _drive.LosePower();
-        Write(file, 4096, Data(4096));
-        Assert.Equal((Errno.EIO, Errno.Ok), (_mount.Fsync(file), _mount.Fsync(file)));
     }
 }

@@ -328,18 +328,16 @@ public sealed class ChunkWriteBackTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Chunks_that_a_power_failure_undoes_are_reported(bool delegates)
+    public void Chunks_survive_a_power_failure_without_a_sync(bool delegates)
     {
         using ChunkedDrive chunked = new(Coded, delegates);
         OpenFile file = chunked.Save("file", []);
         chunked.Write(file, 0, Data(2 * MiB));
         Assert.Equal(Errno.Ok, chunked.Writer.Flush(file));
         chunked.Drive.LosePower();
-        // Its reservations are undone too.
-        chunked.Write(file, 0, Data(MiB, seed: 1));
-        Assert.Equal(Errno.EIO, chunked.Writer.Fsync(file));
-        chunked.Write(file, 0, Data(MiB, seed: 2));
-        Assert.Equal(Errno.Ok, chunked.Writer.Fsync(file));
-        chunked.AssertStored(file, Data(MiB, seed: 2));
+        chunked.Write(file, 2 * MiB, Data(MiB, seed: 1));
+        Assert.Equal(Errno.Ok, chunked.Writer.Flush(file));
+        chunked.Drive.LosePower();
+        chunked.AssertStored(file, [.. Data(2 * MiB), .. Data(MiB, seed: 1)]);
     }
 }

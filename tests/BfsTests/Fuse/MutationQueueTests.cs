@@ -1,4 +1,5 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
@@ -14,8 +15,8 @@ public sealed class MutationQueueTests
     private static readonly int s_headBytes = new Credentials(0, 0, []).EncodedBytes + FileHandle.SizeBytes;
 
     private readonly Replicas _replicas = new();
+    private readonly KeptChanges _kept = new();
     private readonly ManualTimers _timers;
-    private readonly List<(int Number, Errno Status)> _settled = [];
     private readonly MutationQueue _queue;
     private long _timeNanos;
     private int _made;
@@ -24,25 +25,20 @@ public sealed class MutationQueueTests
     public MutationQueueTests()
     {
         _timers = new ManualTimers(() => _timeNanos);
-        _queue = new MutationQueue(new RpcClient(_replicas), new Credentials(0, 0, []), _timers.After);
-        EventPump.Drain(_queue.Mismatches, m => _settled.Add(((int)m.Mutation.File.Inode, m.Status)));
-        EventPump.Drain(_queue.LateBatches, _ => _late++);
+        Credentials self = new(0, 0, []);
+        ConflictResolver conflicts = new(new ConflictFiles(_replicas, (_, _) => null, "host"));
+        LateDelivery late = new(_replicas, self, () => new PathSnapshot([], FileHandle.Root), conflicts, store: null);
+        _queue = new MutationQueue(_replicas, self, _kept, late, () => _timeNanos / 1000, _timers.After);
+        Assert.True(_queue.OpenAsync().AsTask().IsCompletedSuccessfully);
+        EventPump.Drain(_queue.Mismatches, _ => _late++);
     }
 
     /// <summary>The file numbers the changes.</summary>
     private void Add(int bytes)
     {
-        var file = new FileHandle((uint)_made++, 0);
-        _queue.Add(_made, _timeNanos, default, new OpaqueMutation(FileOp.ReleaseOrphan, new Credentials(0, 0, []), file,
-            new byte[Math.Max(0, bytes - s_headBytes)]));
-    }
-
-    private void AddRemoval()
-    {
-        RemoveMutation removal = new(FileOp.Unlink, new Credentials(0, 0, []), new FileHandle((uint)_made++, 0), [1],
-            new FilesInUse([], null));
-        _queue.Guard.Begin(removal, default);
-        _queue.Add(_made, _timeNanos, default, removal);
+        OpaqueMutation filler = new(FileOp.ReleaseOrphan, new Credentials(0, 0, []), new FileHandle((uint)_made++, 1),
+            new byte[Math.Max(0, bytes - s_headBytes)]);
+        _queue.Add(new QueuedMutation(_made, filler, _timeNanos, Created: default, Before: default));
     }
 
     private void Pass(int millis)
@@ -77,6 +73,7 @@ public sealed class MutationQueueTests
                     break;
                 case 16:
                     Pass(random.Below(8));
+                    _kept.MarkDurable(_kept.Executed);
                     break;
                 default:
                     _replicas.Complete(Errno.Ok, random.PerMille(800)
@@ -96,7 +93,7 @@ public sealed class MutationQueueTests
         }
         Assert.All(waiting, w => Assert.True(w.Done.IsCompleted));
         Assert.Equal(Enumerable.Range(0, _made), _replicas.Executed);
-        Assert.Empty(_settled);
+        Assert.Equal(0, _late);
         Assert.InRange(_replicas.MostOutstanding, inCall ? 1 : 8, 8);
     }
 
@@ -143,9 +140,9 @@ public sealed class MutationQueueTests
         Add(s_largest);
         Pass(5);
         _replicas.Complete(Errno.Ok);
-        _replicas.Complete(Errno.EAGAIN);
+        _replicas.Complete(Errno.EOUTOFTURN);
         _replicas.Complete(Errno.Ok);
-        Assert.Equal((0, 0, 2), (_late, _replicas.Barriers, _replicas.Hits));
+        Assert.Equal((0, 2), (_late, _replicas.Hits));
     }
 
     /// <summary>Executes all but the first operation in flight, until they are no longer resent.</summary>
@@ -159,7 +156,7 @@ public sealed class MutationQueueTests
 
     [Theory]
     [InlineData(false, 0)]
-    [InlineData(true, 2)]
+    [InlineData(true, 1)]
     public void A_batch_without_retries_has_one_attempt_in_turn_and_executes_once(bool isRefused, int late)
     {
         for (int i = 0; i < 3; i++)
@@ -169,37 +166,17 @@ public sealed class MutationQueueTests
         Pass(5);
         ExhaustRetries();
         _replicas.Complete(Errno.Ok);
+        if (isRefused)
+        {
+            _replicas.Complete(Errno.EAGAIN);
+        }
         for (int i = 0; i < 2; i++)
         {
             Assert.Equal(1, _replicas.Outstanding);
-            if (isRefused)
-            {
-                _replicas.Complete(Errno.EAGAIN);
-            }
             _replicas.Complete(Errno.Ok);
         }
         Assert.Equal((true, late), (_queue.IsEmpty, _late));
         Assert.Equal([0, 1, 2], _replicas.Executed);
-    }
-
-    [Fact]
-    public void A_batch_without_retries_sends_no_removal_after_a_loss()
-    {
-        AddRemoval();
-        Pass(5);
-        Add(100);
-        AddRemoval();
-        Pass(5);
-        Add(100);
-        Pass(5);
-        ExhaustRetries();
-        _replicas.Complete(Errno.EINVAL);
-        while (_replicas.Complete(Errno.Ok))
-        {
-        }
-        Assert.Equal([(0, Errno.EINVAL), (2, Errno.ECANCELED)], _settled);
-        Assert.Equal([0, 1, 3], _replicas.Executed);
-        Assert.Equal((true, 2), (_queue.IsEmpty, _late));
     }
 
     [Fact]
@@ -218,78 +195,45 @@ public sealed class MutationQueueTests
         Assert.Equal([0, 1, 2], _replicas.Executed);
     }
 
+    /// <param name="confirmed">So many were confirmed just before.</param>
     [Theory]
-    [InlineData(100, 512)]
-    [InlineData(FileLimits.MaxTransferBytes, 16)]
-    public void The_queue_throttles_at_its_bound(int bytes, int changes)
+    [InlineData(50, 0, 0, 512)]
+    [InlineData(FileLimits.MaxTransferBytes, 0, 0, 1)]
+    [InlineData(FileLimits.MaxTransferBytes, 5, 200, 5)]
+    [InlineData(FileLimits.MaxTransferBytes, 5, 300, 1)]
+    [InlineData(FileLimits.MaxTransferBytes, 40, 0, 16)]
+    public void The_queue_holds_what_was_confirmed_within_a_quarter_of_a_second(int bytes, int confirmed,
+        int millisAgo, int changes)
     {
+        for (int i = 0; i < confirmed; i++)
+        {
+            Add(bytes);
+            Pass(5);
+            _replicas.Complete(Errno.Ok);
+        }
+        Pass(millisAgo);
         do
         {
             Add(bytes);
         }
         while (_queue.ThrottleAsync().AsTask().IsCompleted);
-        Assert.Equal(changes, _made - 1);
+        Assert.Equal(changes, _made - confirmed - 1);
     }
 
     [Fact]
-    public void A_failed_batch_reports_each_of_its_mutations()
+    public void Writers_wait_for_the_disks_when_too_much_is_kept()
     {
-        Add(10);
-        Add(20);
-        Pass(5);
-        Add(30);
-        _replicas.Complete(Errno.EINVAL);
-        Assert.Equal([(0, Errno.EINVAL), (1, Errno.EINVAL)], _settled);
-        Pass(5);
-        _replicas.Complete(Errno.Ok);
-        Assert.Equal(2, _settled.Count);
-    }
-
-    [Theory]
-    [InlineData(Errno.Ok, 1, 3)]
-    [InlineData(Errno.EIO, 3, 0)]
-    public void Refused_batches_share_a_barrier_and_are_not_sent_without_it(Errno barrier, int barriers, int executed)
-    {
-        _replicas.BarrierReply = Task.FromResult(new InvokeResult(barrier, 0));
-        for (int i = 0; i < 3; i++)
+        _replicas.CompletesInCall = true;
+        ValueTask room;
+        do
         {
-            Add(s_largest);
+            Add(FileLimits.MaxTransferBytes);
+            room = _queue.ThrottleAsync();
         }
-        Pass(5);
-        while (_late == 0)
-        {
-            Assert.True(_replicas.Complete(Errno.EAGAIN));
-        }
-        while (_replicas.Complete(Errno.Ok))
-        {
-        }
-        Assert.Equal((true, barriers, executed), (_queue.IsEmpty, _replicas.Barriers, _replicas.Hits));
-        Assert.Equal(3 - executed, _settled.Count(settled => settled.Status == Errno.EIO));
-    }
-
-    [Fact]
-    public void No_batch_follows_a_loss_that_waits_for_the_barrier()
-    {
-        TaskCompletionSource<InvokeResult> barrier = new();
-        _replicas.BarrierReply = barrier.Task;
-        AddRemoval();
-        Pass(5);
-        _replicas.Complete(Errno.EINVAL);
-        AddRemoval();
-        Pass(5);
-        Assert.Equal((1, 0, false), (_replicas.Barriers, _replicas.Outstanding, _queue.Guard.IsReadOnly));
-        barrier.SetResult(new InvokeResult(Errno.Ok, 0));
-        Assert.Equal([(0, Errno.EINVAL), (1, Errno.ECANCELED)], _settled);
-        Assert.True(_queue.Guard.IsReadOnly);
-    }
-
-    [Fact]
-    public void A_batch_of_a_mount_that_has_given_up_waits_for_no_barrier()
-    {
-        AddRemoval();
-        Pass(5);
-        _replicas.Complete(Errno.EIO);
-        Assert.Equal((0, true), (_replicas.Barriers, _queue.Guard.IsReadOnly));
+        while (room.IsCompleted);
+        Assert.InRange(_kept.Bytes, 32 << 20, 33 << 20);
+        _kept.MarkDurable(_kept.Executed);
+        Assert.True(room.IsCompleted);
     }
 
     [Fact]
@@ -311,6 +255,7 @@ public sealed class MutationQueueTests
         Add(10);
         ValueTask<bool> failed = _queue.SyncAsync();
         Pass(1);
+        _replicas.Complete(Errno.EIO);
         _replicas.Complete(Errno.EIO);
         Assert.False(await failed);
     }
@@ -401,10 +346,6 @@ public sealed class MutationQueueTests
 
         public List<Delivery> Calls { get; } = [];
 
-        public int Barriers { get; private set; }
-
-        public Task<InvokeResult> BarrierReply { get; set; } = Task.FromResult(new InvokeResult(Errno.Ok, 0));
-
         public int MostOutstanding { get; private set; }
 
         public void CancelQueued(CallToken call)
@@ -416,10 +357,10 @@ public sealed class MutationQueueTests
         {
             TestDrive.RunContinuationsHere();
             Assert.InRange(operation.Length, 1, Limits.MaxOperationBytes);
-            if ((FileOp)operation.Span[0] == FileOp.Fsync)
+            if ((FileOp)operation.Span[0] == FileOp.CountChanges)
             {
-                Barriers++;
-                return new(BarrierReply);
+                new WireWriter(body.Span).I32(Hits);
+                return new(new InvokeResult(Errno.Ok, sizeof(int)));
             }
             Calls.Add(delivery);
             var task = new TaskCompletionSource<InvokeResult>();
@@ -444,11 +385,12 @@ public sealed class MutationQueueTests
             _underWay.RemoveAt(index);
             WireReader reader = new(operation.AsSpan(12..));
             WireWriter body = new(room.Span);
-            if (reader.U64() is < FileLimits.Late and var before && before != (ulong)Hits)
+            if (reader.U32() != Hits)
             {
-                status = Errno.EAGAIN;
+                status = Errno.EOUTOFTURN;
             }
-            if (status != Errno.EAGAIN)
+            reader.Bytes(2 * sizeof(ulong));
+            if (status == Errno.Ok)
             {
                 Execute(ref reader, ref body);
             }

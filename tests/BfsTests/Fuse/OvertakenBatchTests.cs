@@ -32,6 +32,6 @@ public sealed class OvertakenBatchTests
         string? seen = Load(holders.Mounts[1], home, "shared");
         holders.Save(holders.Mounts[1], home, "shared", "them");
         drive.Idle(20);
-        Assert.Equal(("mine", 0, false), (seen, holder.Stack.LostMutations, holder.Stack.IsStopped));
+        Assert.Equal(("mine", 0), (seen, holder.Log.Count("")));
     }
 }

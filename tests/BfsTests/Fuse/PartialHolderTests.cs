@@ -167,12 +167,12 @@ public sealed class PartialHolderTests : IDisposable
     }
 
     [Fact]
-    public void A_holder_reports_its_loss_after_a_power_failure_and_holds_again()
+    public void A_holder_replays_its_changes_after_a_power_failure_and_holds_again()
     {
-        OpenFile file = First.Create("lost", _homes[0]);
+        OpenFile file = First.Create("undone", _homes[0]);
         First.Write(file, 0, "a");
         _drive.LosePower();
-        Assert.NotEqual(Errno.Ok, First.Fsync(file));
+        Assert.Equal((Errno.Ok, "a"), (First.Fsync(file), Load(Second, _homes[0], "undone")));
         _drive.Idle(2.5);
         _homes[0] = First.Mkdir("again");
         Assert.InRange(Fill(0, "after", 20), 25, 40);

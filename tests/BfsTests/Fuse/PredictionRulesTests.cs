@@ -21,7 +21,7 @@ public sealed class PredictionRulesTests : IDisposable
         (12 * 4096) + 1, 14 * 4096, 60_000, 256 * 1024, 1_000_000];
 
     private readonly TestDrive _drive = TestDrive.Started(stepNanos: 50_000);
-    private readonly List<LostMutation?> _lost = [];
+    private readonly List<Conflict> _lost = [];
     private readonly EncodedMount _mount;
     private readonly List<FileHandle> _directories = [FileHandle.Root];
     private readonly List<FileHandle> _files = [FileHandle.Root];
@@ -34,7 +34,7 @@ public sealed class PredictionRulesTests : IDisposable
         _drive.Skip(TimeSpan.FromHours(1));
         _drive.Own.Execute(Ops.SetAttr(FileHandle.Root, SetAttrMask.Mode, 0x1ff));
         _mount = new EncodedMount(_drive, delegates: true);
-        EventPump.Drain(_mount.Stack.Mutator.Mispredictions, _lost.Add);
+        EventPump.Drain(_mount.Stack.Conflicts, _lost.Add);
     }
 
     public void Dispose() => _drive.Dispose();

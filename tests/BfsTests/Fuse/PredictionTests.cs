@@ -18,13 +18,13 @@ public sealed class PredictionTests : IDisposable
             + "10000500FFFFFFFF" + "20000000FFFFFFFF");
 
     private readonly TestDrive _drive = TestDrive.Started(stepNanos: 50_000_000);
-    private readonly List<LostMutation?> _lost = [];
+    private readonly List<Conflict> _lost = [];
     private readonly EncodedMount _mount;
 
     public PredictionTests()
     {
         _mount = new EncodedMount(_drive, delegates: true);
-        EventPump.Drain(_mount.Stack.Mutator.Mispredictions, _lost.Add);
+        EventPump.Drain(_mount.Stack.Conflicts, _lost.Add);
     }
 
     public void Dispose() => _drive.Dispose();

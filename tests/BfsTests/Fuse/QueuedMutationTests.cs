@@ -16,7 +16,7 @@ namespace BfsTests.Fuse;
 public sealed class QueuedMutationTests : IDisposable
 {
     private readonly TestDrive _drive;
-    private readonly List<LostMutation?> _lost = [];
+    private readonly List<Conflict> _lost = [];
     private EncodedMount _mount;
 
     public QueuedMutationTests()
@@ -34,7 +34,7 @@ public sealed class QueuedMutationTests : IDisposable
     private EncodedMount NewMount(int maxInodes)
     {
         EncodedMount mount = new(_drive, maxInodes, delegates: true);
-        EventPump.Drain(mount.Stack.Mutator.Mispredictions, _lost.Add);
+        EventPump.Drain(mount.Stack.Conflicts, _lost.Add);
         return mount;
     }
 
@@ -191,7 +191,7 @@ public sealed class QueuedMutationTests : IDisposable
             _drive.Own.Execute(Create("a"));
         };
         CompleteAll();
-        Assert.Equal(("/a", Errno.EIO), (_lost.Single()!.Value.Path, _lost[0]!.Value.Status));
+        Assert.Equal(("/a", Resolution.Diverted), (_lost.Single().Path, _lost[0].Resolution));
         Assert.Equal(_drive.Own.Execute(Ops.GetAttr(made)), _mount.Execute(Ops.GetAttr(made)));
     }
 
@@ -220,24 +220,6 @@ public sealed class QueuedMutationTests : IDisposable
     }
 
     private static byte[] GetAttr(FileHandle file) => Ops.GetAttr(file).By(1000);
-
-    /// <summary>This mount was cut off, and another one did not wait for it.</summary>
-    [Fact]
-    public void A_file_that_was_made_where_another_mount_made_one_too_is_lost_with_an_error()
-    {
-        GetDelegation();
-        Begin(Lookup("a", 0), new byte[200]);
-        CompleteAll();
-        _drive.Own.IsCutOff = true;
-        Invoke(Create("a"));
-        byte[] recall = new Credentials(0, 0, []).Encode(FileOp.Recall);
-        _drive.Other.Execute(recall);
-        _drive.Skip(TimeSpan.FromSeconds(3));
-        _drive.Other.Execute(recall);
-        Assert.Equal(0, BitConverter.ToInt32(_drive.Other.Execute(Create("a"))));
-        CompleteAll();
-        Assert.Equal(("/a", Errno.EEXIST), (_lost.Single()!.Value.Path, _lost[0]!.Value.Status));
-    }
 
     /// <summary>
     /// Finding a file of root's is no mutation: nothing shows that the replicas let this mount act as root.

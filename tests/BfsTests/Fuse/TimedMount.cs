@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
@@ -13,6 +14,9 @@ internal sealed class TimedMount
     private static readonly Caller s_root = LoopMount.Root;
 
     private readonly TestDrive _drive;
+    private readonly DriveClient _client;
+    private readonly MountStackOptions _options;
+    private bool _hasEnded;
 
     /// <param name="delegates">False: as with <c>-o sync</c>.</param>
     /// <param name="adjust">Changes the options for its client.</param>
@@ -21,28 +25,53 @@ internal sealed class TimedMount
         Func<MountStackOptions, DriveClient, MountStackOptions>? adjust = null)
     {
         _drive = drive;
-        DriveClient client = drive.Connect();
+        DriveClient client = _client = drive.Connect();
         MountStackOptions options = new(1_000_000, Strict: false, s_root)
         {
             Lease = client,
             UsesDelegation = delegates,
-            Rollbacks = client.Rollbacks,
+            ChangeStore = Store,
+            Host = "laptop",
             Snapshot = snapshot,
             MaxInodes = maxInodes,
             HasVersion8 = () => drive.Version >= 8,
             CarriesBulk = () => drive.CarriesBulk,
         };
-        options = adjust?.Invoke(options, client) ?? options;
-        Stack = new MountStack(client, options, drive.NowMicros, drive.Timers.After, Log.Add);
-        Assert.Equal(Errno.Ok, drive.Wait(Stack.StartAsync()));
+        _options = adjust?.Invoke(options, client) ?? options;
+        Stack = Start();
+    }
+
+    private TimedMount(TimedMount earlier)
+    {
+        _drive = earlier._drive;
+        _client = earlier._client;
+        Store = earlier.Store;
+        _options = earlier._options;
+        Stack = Start();
     }
 
     public TestLog Log { get; } = new();
+    public MemoryChangeStore Store { get; } = new();
+    public List<Conflict> Conflicts { get; } = [];
     public MountStack Stack { get; }
     public FileOperations Files => Stack.Files;
     public Mutator Mutator => Stack.Mutator;
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
+
+    /// <summary>Ends a mount that is cut off, as an unmount does.</summary>
+    /// <returns>How many changes it has saved.</returns>
+    public int EndOffline()
+    {
+        Assert.True(_client.IsCutOff);
+        _drive.Idle(0.05);
+        _hasEnded = true;
+        _client.Abandon();
+        return Stack.SaveUndelivered();
+    }
+
+    /// <summary>The next mount of its client.</summary>
+    public TimedMount MountAgain() => new(this);
 
     public TestKernel NewKernel() => new(Files, () => _drive.Idle(0.05), mounted: Stack.Mounted);
 
@@ -97,6 +126,22 @@ internal sealed class TimedMount
 
     public Errno Lock(OpenFile file, LockKind kind = LockKind.Exclusive) => _drive.Wait(Files.SetLockAsync(file,
         new FileLock(kind, OfWhole: true, Owner: 7, First: 0, Last: ulong.MaxValue), waits: false, call: null));
+
+    private MountStack Start()
+    {
+        MountStack stack = new(_client, _options, _drive.NowMicros, After, Log.Add);
+        EventPump.Drain(stack.Conflicts, Conflicts.Add);
+        Assert.Equal(Errno.Ok, _drive.Wait(stack.StartAsync()));
+        return stack;
+    }
+
+    private void After(TimeSpan time, Action action) => _drive.Timers.After(time, () =>
+    {
+        if (!_hasEnded)
+        {
+            action();
+        }
+    });
 
     private T Succeeded<T>(ValueTask<Outcome<T>> call)
     {

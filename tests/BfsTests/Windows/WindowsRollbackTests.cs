@@ -62,26 +62,23 @@ public sealed class WindowsRollbackTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_lost_write_fails_the_next_flush_and_the_next_write_through(bool delegates)
+    public void An_undone_write_is_replayed_and_fails_no_flush(bool delegates)
     {
         Start(delegates);
-        OpenedFile file = Open("\\File").File!, through = Open("\\File", CreateOptions.WriteThrough).File!;
-        Assert.Equal(NtStatus.Success, Append(file, "lost"));
+        OpenedFile file = Open("\\File").File!;
+        Assert.Equal(NtStatus.Success, Append(file, "kept"));
         LosePowerSoon();
-        Assert.Equal((NtStatus.IoDeviceError, NtStatus.Success), (Append(through, "1"), Append(through, "2")));
-        Assert.Equal((NtStatus.IoDeviceError, NtStatus.Success),
-            (_drive.Wait(_files.FlushAsync(file)), _drive.Wait(_files.FlushAsync(file))));
-        Assert.Equal("12", Read("\\File"));
+        Assert.Equal((NtStatus.Success, "kept"), (_drive.Wait(_files.FlushAsync(file)), Read("\\File")));
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_name_whose_rename_was_undone_is_found_in_any_case(bool delegates)
+    public void An_undone_rename_is_replayed(bool delegates)
     {
         Start(delegates);
         Assert.Equal(NtStatus.Success, _drive.Wait(_files.MoveAsync(Open("\\FILE").File!, "\\moved", false)));
         LosePowerSoon();
-        Assert.Equal((NtStatus.Success, NtStatus.ObjectNameNotFound), (Open("\\FILE").Status, Open("\\MOVED").Status));
+        Assert.Equal((NtStatus.ObjectNameNotFound, NtStatus.Success), (Open("\\FILE").Status, Open("\\MOVED").Status));
     }
 }

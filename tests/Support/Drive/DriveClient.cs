@@ -41,9 +41,6 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
 
     public bool AreResultsLeased { get; set; } = true;
 
-    /// <summary>A power failure has undone some of its operations, and it has not learnt that yet.</summary>
-    public bool HasLost { get; set; }
-
     /// <summary>Called before each of its operations is executed.</summary>
     public Action? Executing { get; set; }
 
@@ -61,8 +58,6 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
 
     /// <summary>The orphans that it has released.</summary>
     public List<FileHandle> Released { get; } = [];
-
-    public EventQueue<Unit> Rollbacks { get; } = new();
 
     public EventQueue<long> Breaks { get; } = new();
 
@@ -107,11 +102,6 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         {
             await Signal.After(drive.Timers.After, durable ? DiskTime : TimeSpan.Zero);
         }
-        if (HasLost && (drive.ReportsLossLate ? durable : !readOnly))
-        {
-            HasLost = false;
-            Rollbacks.Post(default);
-        }
         result.AsSpan(sizeof(int)).CopyTo(body.Span);
         return new InvokeResult(Ops.StatusOf(result), result.Length - sizeof(int), AreResultsLeased);
     }
@@ -155,6 +145,13 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         {
             CompleteLast();
         }
+    }
+
+    /// <summary>Its mount has ended: the operations that are held never get a result.</summary>
+    public void Abandon()
+    {
+        _held.Clear();
+        IsCutOff = false;
     }
 
     public long TakeStamp() => _stamp;
@@ -213,8 +210,10 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         byte[] result = drive.Execute(this, operation, readOnly, durable);
         if (op is FileOp.Write or FileOp.WriteParts or FileOp.ReleaseOrphan && Ops.StatusOf(result) == Errno.Ok)
         {
-            int groups = operation[sizeof(ushort)];
-            Record(op, new WireReader(operation[(Ops.HeadBytes + (groups * sizeof(uint)))..]), result);
+            WireReader arguments = new(operation);
+            Credentials.Read(ref arguments, out FileOp code);
+            arguments.Bytes(code == op ? 0 : sizeof(uint));
+            Record(op, arguments, result);
         }
         return result;
     }

@@ -69,9 +69,6 @@ internal sealed class TestDrive : IDisposable
     /// <summary>It keeps all ordered operations, to replay the durable ones.</summary>
     public bool CanLosePower { get; init; }
 
-    /// <summary>A mount learns of its loss only from a durable reply, which is all that a client guarantees.</summary>
-    public bool ReportsLossLate { get; set; }
-
     public bool CarriesBulk { get; set; }
 
     /// <inheritdoc cref="ClusterConfig.DataFragments"/>
@@ -226,11 +223,7 @@ internal sealed class TestDrive : IDisposable
     public void LosePower()
     {
         Assert.True(CanLosePower);
-        foreach (DriveClient client in _clients)
-        {
-            client.HasLost |= _log.Skip(_durable).Any(entry => entry.Context.Client == client.Id);
-            client.Invalidate(parts: null);
-        }
+        Array.ForEach(_clients, client => client.Invalidate(parts: null));
         _log.RemoveRange(_durable, _log.Count - _durable);
         _state.Dispose();
         Replay();

@@ -1,0 +1,60 @@
+using System.Text;
+using BfsCore.FileProtocol;
+using BfsTests.Fuse;
+
+namespace BfsTests.Encrypted;
+
+/// <summary>A mount that is cut off has changed an encrypted directory, and so has another.</summary>
+public sealed class EncryptedConflictTests
+{
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void Conflict_files_can_be_read_and_show_no_plaintext(bool unmounts, bool changesKey)
+    {
+        using EncryptedDrive drive = new(delegates: true, sizeBytes: 256 << 20);
+        KeyedMount laptop = drive.Owner, desktop = drive.MountWithGrant();
+        FileHandle directory = laptop.Mkdir(drive.Top, "folder");
+        string old = new('o', 5000);
+        for (int i = 0; i < 8; i++)
+        {
+            laptop.Save(directory, $"warm{i}", old);
+        }
+        OpenFile log = laptop.Timed.Open(laptop.Save(directory, "diary", old), OpenMode.Write | OpenMode.Append);
+        drive.Drive.Idle(0.02);
+        drive.Drive[0].IsCutOff = true;
+        laptop.Write(log, old.Length, "secret line"u8);
+        laptop.Close(log);
+        laptop.Save(directory, "secret name", "secret text");
+        if (unmounts)
+        {
+            Assert.NotEqual(0, laptop.Timed.EndOffline());
+            Assert.All(laptop.Timed.Store.Earlier.Queued.SelectMany(change =>
+                    change.Path.Select(step => step.Name).Append(change.Operation)),
+                bytes => Assert.DoesNotMatch("secret|diary|folder", Encoding.Latin1.GetString(bytes)));
+        }
+        if (changesKey)
+        {
+            uint serial = desktop.Ok(desktop.Files.Keyrings.DescribeAsync(EncryptedDrive.Root, drive.Top, call: null))
+                .Keyring!.Layout.Serial;
+            desktop.Ok(desktop.Files.Keyrings.RevokeAsync(EncryptedDrive.Root, drive.Top, serial,
+                [laptop.PublicKey, desktop.PublicKey], call: null));
+        }
+        desktop.Save(directory, "secret name", "their text");
+        OpenFile theirs = desktop.Timed.Open(log.Handle, OpenMode.Write | OpenMode.Append);
+        desktop.Write(theirs, old.Length, "their line, which is longer"u8);
+        desktop.Close(theirs);
+
+        drive.Drive[0].Reconnect();
+        TimedMount back = unmounts ? laptop.Timed.MountAgain() : laptop.Timed;
+        drive.Drive.Idle(0.5);
+
+        Assert.Equal(["/private/folder/diary", "/private/folder/secret name"], back.Conflicts.Select(one => one.Path));
+        Assert.Equal([old + "secret line", "secret text"],
+            back.Conflicts.Select(one => desktop.Text(directory, one.CopyPath.Split('/')[^1])));
+        Assert.Equal(old + "their line, which is longer", desktop.Text(directory, "diary"));
+        Assert.False(drive.StateContains("secret") || drive.StateContains("conflict"));
+    }
+}

@@ -1,0 +1,282 @@
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
+using BfsCore.FileProtocol;
+using static BfsTests.Fuse.PartialHolders;
+using static BfsTests.Fuse.TimedMount;
+
+namespace BfsTests.Fuse;
+
+/// <summary>A holder is cut off until it loses its delegation, and another mount changes the same files.</summary>
+public sealed class ConflictTests : IDisposable
+{
+    private static readonly Caller s_root = LoopMount.Root;
+
+    private readonly PartialHolders _holders = new();
+    private TimedMount _holder;
+
+    public ConflictTests() => _holder = _holders.Mounts[0];
+
+    private TestDrive Drive => _holders.Drive;
+
+    private TimedMount Other => _holders.Mounts[1];
+
+    private FileHandle Home => _holders.Homes[0];
+
+    public void Dispose() => _holders.Dispose();
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_contested_save_goes_to_a_conflict_file_and_the_rest_arrives(bool unmounts)
+    {
+        CutOff();
+        Rewrite(_holder, "warm7", "mine");
+        Rewrite(_holder, "warm6", "uncontested");
+        _holders.Save(_holder, Home, "new", "new");
+        ComeBack(unmounts, () => Rewrite(Other, "warm7", "their longer text"));
+
+        Assert.Equal(["their longer text", "uncontested", "new"], new[] { "warm7", "warm6", "new" }.Select(There));
+        Conflict conflict = Assert.Single(_holder.Conflicts);
+        Assert.Matches(@"^/home0/warm7\.conflict-laptop-2023111\d-\d{6}$", conflict.CopyPath);
+        Assert.Equal(("/home0/warm7", "mine"), (conflict.Path, At(conflict.CopyPath)));
+        Assert.Equal(1, _holder.Log.Count($"conflict: /home0/warm7: this machine's version is in {conflict.CopyPath}"));
+        _holders.Save(_holder, Home, "later", "writable");
+        Assert.Equal(("writable", Errno.Ok), (There("later"), _holder.FsyncDirectory(FileHandle.Root)));
+        Assert.Equal(0, _holder.Store.Earlier.Count);
+    }
+
+    [Fact]
+    public void A_contested_append_goes_behind_what_its_mount_knew()
+    {
+        OpenFile log = _holder.Open(Handle(_holder, "warm7"), OpenMode.Write | OpenMode.Append);
+        CutOff();
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.WriteAsync(log, 1, " mine"u8, false, appends: true)));
+        Assert.Equal(Errno.Ok, _holder.Flush(log));
+        ComeBack(unmounts: false, () => _holders.Save(Other, Home, "warm7", "x theirs"));
+        Assert.Equal(("x theirs", "x mine"), (There("warm7"), OnlyCopy()));
+    }
+
+    [Fact]
+    public void The_rest_of_a_save_follows_it_into_the_conflict_file()
+    {
+        OpenFile file = _holder.Open(Handle(_holder, "warm7"));
+        CutOff();
+        _holder.Write(file, 0, "first ");
+        ComeBack(unmounts: false, () =>
+        {
+            Rewrite(Other, "warm7", "their longer text");
+            _holder.Write(file, 6, "second ");
+        });
+        _holder.Write(file, 13, "third and more");
+        AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, SizeBytes: 18, 0, 0);
+        Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, file.Handle, cut, file)).Failed);
+        Assert.Equal(Errno.Ok, _holder.Fsync(file));
+        Assert.Equal(("their longer text", "first second third"), (There("warm7"), OnlyCopy()));
+
+        Assert.Equal("their longer text", Load(_holder, Home, "warm7"));
+        Rewrite(_holder, "warm7", "resolved");
+        Assert.Equal("resolved", There("warm7"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_copy_whose_name_is_taken_arrives_before_its_original_goes(bool unmounts)
+    {
+        CutOff();
+        _holders.Save(_holder, Home, "copy", "only copy");
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm7"u8)));
+        ComeBack(unmounts, () => _holders.Save(Other, Home, "copy", "theirs"));
+        Assert.Equal(("theirs", "only copy", null), (There("copy"), OnlyCopy(), There("warm7")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_save_by_rename_replaces_no_change_of_another_mount(bool unmounts)
+    {
+        CutOff();
+        foreach (string text in new[] { "first", "second" })
+        {
+            _holders.Save(_holder, Home, "temporary", text);
+            Rename("temporary", "warm7");
+        }
+        ComeBack(unmounts, () => Rewrite(Other, "warm7", "theirs"));
+        Assert.Equal(("theirs", "second", null), (There("warm7"), OnlyCopy(), There("temporary")));
+    }
+
+    [Fact]
+    public void A_save_that_moves_the_old_version_aside_leaves_a_changed_file_in_place()
+    {
+        CutOff();
+        Rename("warm7", "backup");
+        _holders.Save(_holder, Home, "warm7", "mine");
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "backup"u8)));
+        ComeBack(unmounts: false, () =>
+        {
+            Rewrite(Other, "warm7", "theirs");
+            _holders.Save(Other, Home, "backup", "their backup");
+        });
+        Assert.Equal([Resolution.Skipped, Resolution.Diverted], _holder.Conflicts.Select(one => one.Resolution));
+        Assert.Equal(("theirs", "their backup"), (There("warm7"), There("backup")));
+        Assert.Equal("mine", At(_holder.Conflicts[1].CopyPath));
+    }
+
+    [Fact]
+    public void A_removal_of_a_changed_file_is_skipped_and_a_change_of_its_mode_executes()
+    {
+        FileHandle changed = Handle(_holder, "warm6");
+        CutOff();
+        AttributeChange mode = new(SetAttrMask.Mode, Mode: 0x180, 0, 0, 0, 0, 0);
+        Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, changed, mode)).Failed);
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm6"u8)));
+        ComeBack(unmounts: false, () => Rewrite(Other, "warm6", "theirs"));
+        Assert.Equal(("theirs", 0x180u), (There("warm6"), Other.Stat(changed).Mode & ModeBits.Permissions));
+        Assert.Equal(1, _holder.Log.Count("/home0/warm6: its removal was skipped"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Files_of_a_removed_directory_go_to_the_nearest_one_for_their_owner_alone(bool unmounts)
+    {
+        FileHandle gone = Drive.Wait(_holder.Files.MkdirAsync(s_root, Home, "gone"u8, 0x1c0)).Value.Handle;
+        CutOff();
+        FileHandle below = Drive.Wait(_holder.Files.MkdirAsync(s_root, gone, "below"u8, 0x1ed)).Value.Handle;
+        _holders.Save(_holder, below, "deep", "deep text");
+        ComeBack(unmounts, () => Assert.Equal(Errno.Ok, Drive.Wait(Other.Files.RmdirAsync(s_root, Home, "gone"u8))));
+
+        string path = Assert.Single(_holder.Conflicts).CopyPath;
+        Assert.StartsWith("/home0/below.conflict-", path, StringComparison.Ordinal);
+        Assert.Equal("deep text", At(path + "/deep"));
+        Assert.Equal(0x1c0u, Other.Find(path.Split('/')[^1], Home).Value.Mode & ModeBits.Permissions);
+    }
+
+    [Fact]
+    public void A_write_to_a_removed_file_gets_a_conflict_file_and_one_to_a_temporary_file_none()
+    {
+        OpenFile temporary = _holder.Open(Handle(_holder, "warm6"));
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm6"u8)));
+        CutOff();
+        _holder.Write(temporary, 0, "scratch");
+        Rewrite(_holder, "warm7", "mine");
+        ComeBack(unmounts: true,
+            () => Assert.Equal(Errno.Ok, Drive.Wait(Other.Files.UnlinkAsync(s_root, Home, "warm7"u8))));
+        Assert.Equal((null, "mine"), (There("warm7"), OnlyCopy()));
+    }
+
+    [Fact]
+    public void The_longest_name_gets_a_conflict_name_that_is_cut_between_characters()
+    {
+        string name = "x" + new string('é', 127);
+        CutOff();
+        _holders.Save(_holder, Home, name, "mine");
+        ComeBack(unmounts: false, () => _holders.Save(Other, Home, name, "theirs"));
+        Assert.Equal(("theirs", "mine"), (There(name), OnlyCopy()));
+        Assert.Contains("é.conflict-laptop-", _holder.Conflicts[0].CopyPath, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void What_the_drive_refuses_everywhere_is_saved_before_its_original_goes_and_sent_by_the_next_mount()
+    {
+        CutOff();
+        _holders.Save(_holder, Home, "copy", "only copy");
+        Rewrite(_holder, "warm6", "refused");
+        ComeBack(unmounts: false, () =>
+        {
+            _holders.Save(Other, Home, "unrelated", "theirs");
+            Drive.Execute(from: null, new SealCommand(true).Encode(), readOnly: false);
+        });
+        Assert.Equal([Resolution.Saved, Resolution.Saved], _holder.Conflicts.Select(one => one.Resolution));
+        Assert.Equal((4, Errno.EIO), (_holder.Store.Earlier.Count, _holder.FsyncDirectory(FileHandle.Root)));
+
+        Drive.Execute(from: null, new SealCommand(false).Encode(), readOnly: false);
+        Rewrite(_holder, "warm6", "saved again");
+        Assert.Equal(Errno.Ok, _holder.FsyncDirectory(Home));
+        CutOff();
+        ComeBack(unmounts: true, () => { });
+        Assert.Equal(("only copy", "saved again", "refused"), (There("copy"), There("warm6"), OnlyCopy()));
+        Assert.Equal(0, _holder.Store.Earlier.Count);
+    }
+
+    [Fact]
+    public void The_next_mount_repeats_no_change_whose_result_was_lost()
+    {
+        OpenFile log = _holder.Open(Handle(_holder, "warm7"), OpenMode.Write | OpenMode.Append);
+        CutOff();
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.WriteAsync(log, 1, " once"u8, false, appends: true)));
+        Drive.Idle(0.02);
+        Drive[0].Advance(new BfsSim.SimRandom(1));
+        ComeBack(unmounts: true, () => { });
+        Assert.Equal(("x once", 0), (There("warm7"), _holder.Conflicts.Count));
+    }
+
+    [Fact]
+    public void A_holder_that_is_silent_for_seconds_keeps_its_delegation()
+    {
+        CutOff();
+        _holders.Save(_holder, Home, "closed", "mine");
+        ValueTask<Outcome<BfsCore.FileProtocol.FileAttributes>> lookup =
+            Other.Files.LookupAsync(s_root, Home, "closed"u8);
+        Drive.Idle(DelegationWire.SilenceSeconds - 1);
+        Drive[0].Reconnect();
+        Assert.Equal((Errno.Ok, 0), (Drive.Wait(lookup).Error, _holder.Log.Count("")));
+    }
+
+    [Theory]
+    [InlineData(DelegationWire.RecallSeconds - 5, Errno.Ok)]
+    [InlineData(DelegationWire.RecallSeconds + 5, Errno.ENOENT)]
+    public void A_recall_waits_for_a_holder_on_a_congested_link_up_to_a_total(int seconds, Errno expected)
+    {
+        Drive[0].IsCongested = true;
+        _holders.Save(_holder, Home, "closed", "mine");
+        ValueTask<Outcome<BfsCore.FileProtocol.FileAttributes>> lookup =
+            Other.Files.LookupAsync(s_root, Home, "closed"u8);
+        Drive.Idle(seconds);
+        Drive[0].Reconnect();
+        Assert.Equal(expected, Drive.Wait(lookup).Error);
+        Drive.Idle(0.5);
+        Assert.Equal("mine", There("closed"));
+    }
+
+    private void CutOff()
+    {
+        Drive.Idle(0.02);
+        Drive[0].IsCutOff = true;
+    }
+
+    /// <param name="unmounts">The holder's next mount delivers its changes.</param>
+    private void ComeBack(bool unmounts, Action meanwhile)
+    {
+        if (unmounts)
+        {
+            Assert.NotEqual(0, _holder.EndOffline());
+        }
+        meanwhile();
+        Drive[0].Reconnect();
+        _holder = unmounts ? _holder.MountAgain() : _holder;
+        Drive.Idle(0.5);
+    }
+
+    private FileHandle Handle(TimedMount mount, string name) => mount.Find(name, Home).Value.Handle;
+
+    private void Rewrite(TimedMount mount, string name, string text)
+    {
+        mount.Files.Release(mount.Open(Handle(mount, name), OpenMode.Write | OpenMode.Truncate));
+        _holders.Save(mount, Home, name, text);
+    }
+
+    private void Rename(string from, string to) => Assert.Equal(Errno.Ok,
+        Drive.Wait(_holder.Files.RenameAsync(s_root, Home, Bytes(from), Home, Bytes(to), RenameFlags.None)));
+
+    private string? There(string name) => Load(_holders.Mounts[2], Home, name);
+
+    private string? OnlyCopy() => At(Assert.Single(_holder.Conflicts).CopyPath);
+
+    private string? At(string path)
+    {
+        string[] names = path.Split('/', StringSplitOptions.RemoveEmptyEntries);
+        FileHandle directory = names[..^1].Aggregate(FileHandle.Root, (at, name) => Other.Find(name, at).Value.Handle);
+        return Load(Other, directory, names[^1]);
+    }
+}
