@@ -18,10 +18,10 @@ public sealed class DelegationHolderTests : IDisposable
 
     public DelegationHolderTests()
     {
-        _drive.Own.IsCutOff = true;
         _drive.Skip(TimeSpan.FromHours(1));
         Credentials root = new(0, 0, []);
-        _queue = new MutationQueue(new RpcClient(_drive.Own), root, _drive.Timers.After);
+        _queue = MutationQueueTests.Open(_drive.Own, new KeptChanges(), _drive.NowMicros, _drive.Timers);
+        _drive.Own.IsCutOff = true;
         InodeTable inodes = new(new Validity(_drive.Own, 0, () => 0), new DataCache(0), maxInodes: 64);
         _delegation = new Delegation(_drive.Own, _drive.Own, root, _queue, inodes, _drive.NowMicros,
             _drive.Timers.After);
@@ -105,8 +105,8 @@ public sealed class DelegationHolderTests : IDisposable
     {
         if (_delegation.IsHeld && _delegation.TryTakeInode(out FileHandle inode))
         {
-            _queue.Add(0, _delegation.Clock.Next(), default,
-                new OpaqueMutation(FileOp.ReleaseOrphan, new Credentials(0, 0, []), inode, []));
+            OpaqueMutation release = new(FileOp.ReleaseOrphan, new Credentials(0, 0, []), inode, []);
+            _queue.Add(new QueuedMutation(Number: 0, release, _delegation.Clock.Next(), Created: default, default));
         }
         _delegation.Use();
     }

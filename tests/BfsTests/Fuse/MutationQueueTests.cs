@@ -25,12 +25,20 @@ public sealed class MutationQueueTests
     public MutationQueueTests()
     {
         _timers = new ManualTimers(() => _timeNanos);
-        Credentials self = new(0, 0, []);
-        ConflictResolver conflicts = new(new ConflictFiles(_replicas, (_, _) => null, "host"));
-        LateDelivery late = new(_replicas, self, () => new PathSnapshot([], FileHandle.Root), conflicts, store: null);
-        _queue = new MutationQueue(_replicas, self, _kept, late, () => _timeNanos / 1000, _timers.After);
-        Assert.True(_queue.OpenAsync().AsTask().IsCompletedSuccessfully);
+        _queue = Open(_replicas, _kept, () => _timeNanos / 1000, _timers);
         EventPump.Drain(_queue.Mismatches, _ => _late++);
+    }
+
+    /// <summary>A queue without a mount around it.</summary>
+    internal static MutationQueue Open(IRpcInvoker replicas, KeptChanges kept, Func<long> nowMicros,
+        ManualTimers timers)
+    {
+        Credentials self = new(0, 0, []);
+        ConflictResolver conflicts = new(new ConflictFiles(replicas, (_, _) => null, "host"));
+        LateDelivery late = new(replicas, self, () => new PathSnapshot([], FileHandle.Root), conflicts, store: null);
+        MutationQueue queue = new(replicas, self, kept, late, nowMicros, timers.After);
+        Assert.True(queue.OpenAsync().AsTask().IsCompletedSuccessfully);
+        return queue;
     }
 
     /// <summary>The file numbers the changes.</summary>
