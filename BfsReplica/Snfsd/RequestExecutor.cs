@@ -98,7 +98,9 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         {
             return Errno.EROFS;
         }
-        return context.ReadOnly || router.IsKnownReadOnly(op)
+        // A background sync leaves the drive's figures as its mount has cached them.
+        bool onlyCounts = op == FileOp.CountChanges && ChangeCounts.Exist(volume);
+        return context.ReadOnly || router.IsKnownReadOnly(op) || onlyCounts
             ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
             : Mutate(op, ref reader, caller, context, ref body);
     }

@@ -108,6 +108,8 @@ internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle dir
     public byte[] Name => name;
     public byte[] Target { get; } = target ?? [];
 
+    public bool MayExist { get; set; } = mayExist;
+
     /// <summary>Of a new file in an encrypted directory.</summary>
     public ulong? Salt { get; init; }
 
@@ -147,7 +149,7 @@ internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle dir
         }
         else if (Op == FileOp.Create)
         {
-            writer.U8(mayExist ? (byte)0 : (byte)1);
+            writer.U8(MayExist ? (byte)0 : (byte)1);
         }
     }
 }

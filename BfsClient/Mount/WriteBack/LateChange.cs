@@ -179,6 +179,10 @@ internal sealed class LateChange
         {
             DropConditions();
         }
+        else if (Op is FileOp.Write or FileOp.WriteParts)
+        {
+            DropMinSize(flagsAt: Op == FileOp.Write ? sizeof(ulong) : 0);
+        }
         return true;
     }
 
@@ -205,6 +209,13 @@ internal sealed class LateChange
             uint mode = BitConverter.ToUInt32(_rest) & ~(SharedBits | (SharedBits << ModeBits.WithheldShift));
             BinaryPrimitives.WriteUInt32LittleEndian(_rest, mode);
         }
+    }
+
+    private void DropMinSize(int flagsAt)
+    {
+        WireReader reader = new(_rest.AsSpan(flagsAt));
+        byte flags = WriteFlags.Read(ref reader, takesMinSize: true, out _);
+        _rest = [.. _rest.AsSpan(0, flagsAt), flags, .. reader.ToEnd()];
     }
 
     private void DropConditions()

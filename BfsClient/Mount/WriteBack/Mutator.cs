@@ -123,8 +123,10 @@ internal sealed class Mutator
         QueuedMutation queued = new(_cache.Inodes.LastMutation + 1, mutation, prediction.TimeNanos, prediction.Created,
             FileBefore.Of(_cache.Inodes.Find(mutation.File)?.Last ?? default));
         End(_updater.Begin(mutation), mutation, Errno.Ok, isLeased: true);
-        if (prediction.Created != default)
+        if (mutation is CreateMutation creation)
         {
+            // The program is told that the file is new.
+            creation.MayExist = false;
             _cache.Inodes.GetOrAdd(prediction.Created).Touch(_cache.Inodes.LastMutation);
             _delegation!.Extent.Inherit(prediction.Created);
         }

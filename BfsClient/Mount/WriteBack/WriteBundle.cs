@@ -68,14 +68,11 @@ internal sealed class WriteBundle
         End = piece.End;
     }
 
-    /// <summary>Whether it replaces data of a file of this size.</summary>
-    public bool Overwrites(ulong sizeBytes) => Pieces.Exists(piece => !piece.Appends && piece.Offset < sizeBytes);
-
     /// <summary>An upper bound on the arguments after the handle.</summary>
     public int ArgumentBytes => 2 + (Pieces.Count * PartBytes) + DataBytes;
 
     /// <param name="minSizeBytes">See <see cref="WriteMutation.MinSizeBytes"/>.</param>
-    public void WriteArguments(ref WireWriter writer, ulong minSizeBytes = 0)
+    public void WriteArguments(ref WireWriter writer, ulong minSizeBytes)
     {
         if (IsOneRange)
         {
@@ -117,10 +114,9 @@ internal sealed class WriteBundle
         }
         // It is encoded again if its token was refused.
         ReturnBuffer();
-        _buffer = ArrayPool<byte>.Shared.Rent(mutation.EncodedBytes + sizeof(ulong));
+        _buffer = ArrayPool<byte>.Shared.Rent(mutation.EncodedBytes);
         WireWriter writer = new(_buffer);
-        mutation.WriteHead(ref writer);
-        WriteArguments(ref writer, mutation.MinSizeBytes);
+        mutation.Write(ref writer);
         return _buffer.AsMemory(0, writer.Length);
     }
 

@@ -15,16 +15,15 @@ internal sealed class WriteMutation(WriteBundle bundle, ChunkAttachment? chunk =
 
     public BlockUpdate? Blocks => blocks;
 
-    /// <summary>
-    /// The replicas refuse it if the file is shorter. It is left out of a batch, whose changes execute in order.
-    /// </summary>
+    /// <summary>The replicas refuse it if the file is shorter.</summary>
     public ulong MinSizeBytes { get; set; }
+
     public override FileHandle ConflictFile => bundle.File.ConflictFile;
 
     public override bool IsBulk => bundle.IsBulk;
 
     protected override int ArgumentBytes =>
-        chunk is null ? blocks?.ArgumentBytes ?? bundle.ArgumentBytes : ChunkAttachment.WireBytes + sizeof(ulong);
+        sizeof(ulong) + (chunk is null ? blocks?.ArgumentBytes ?? bundle.ArgumentBytes : ChunkAttachment.WireBytes);
 
     /// <summary>A single piece is encoded in place, without another copy of its data.</summary>
     public override ReadOnlyMemory<byte> Encode(OpBuffer buffer) =>
@@ -45,7 +44,7 @@ internal sealed class WriteMutation(WriteBundle bundle, ChunkAttachment? chunk =
         else
         {
             BfsAssert.That(!bundle.HasPatches);
-            bundle.WriteArguments(ref writer);
+            bundle.WriteArguments(ref writer, MinSizeBytes);
         }
     }
 

@@ -16,6 +16,7 @@ public sealed class EncryptedConflictTests
     {
         using EncryptedDrive drive = new(delegates: true, sizeBytes: 256 << 20);
         KeyedMount laptop = drive.Owner, desktop = drive.MountWithGrant();
+        drive.MountWithGrant();
         FileHandle directory = laptop.Mkdir(drive.Top, "folder");
         string old = new('o', 5000);
         for (int i = 0; i < 8; i++)

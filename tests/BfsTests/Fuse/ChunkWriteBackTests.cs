@@ -301,7 +301,7 @@ public sealed class ChunkWriteBackTests
     [Theory]
     [InlineData(0)]
     [InlineData(4)]
-    public void A_chunk_that_extends_its_file_still_arrives_after_a_lost_change(int staySilent)
+    public void A_chunk_that_extends_its_file_still_arrives_after_a_conflict(int staySilent)
     {
         using ChunkedDrive chunked = new(delegates: true);
         (TestDrive drive, TimedMount mount) = (chunked.Drive, chunked.Writer);
@@ -310,7 +310,6 @@ public sealed class ChunkWriteBackTests
         chunked.Stores.Silent = 4;
         chunked.Write(file, MiB, data.AsSpan(MiB));
         ValueTask<Errno> closing = mount.Files.FlushAsync(file);
-        // The file's last bytes overtake the chunk.
         drive.Idle(0.05);
         mount.Find("taken");
         drive.Own.IsCutOff = true;
@@ -318,7 +317,7 @@ public sealed class ChunkWriteBackTests
         chunked.Mount().Mkdir("taken");
         drive.Own.Reconnect();
         drive.Idle(0.1);
-        Assert.Equal(1, mount.Log.Count("is read-only now"));
+        Assert.Single(mount.Conflicts);
         chunked.Stores.Silent = staySilent;
         Assert.Equal(Errno.Ok, drive.Wait(closing));
         chunked.Stores.Silent = 0;

@@ -131,7 +131,7 @@ public sealed class ConflictTests : IDisposable
         Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, changed, mode)).Failed);
         Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm6"u8)));
         ComeBack(unmounts: false, () => Rewrite(Other, "warm6", "theirs"));
-        Assert.Equal(("theirs", 0x180u), (There("warm6"), Other.Stat(changed).Mode & ModeBits.Permissions));
+        Assert.Equal(("theirs", 0x180u), (There("warm6"), Drive.AttributesOf(changed).Mode & ModeBits.Permissions));
         Assert.Equal(1, _holder.Log.Count("/home0/warm6: its removal was skipped"));
     }
 

@@ -10,7 +10,7 @@ public sealed class EvictionTests : IDisposable
     public void Dispose() => _holders.Dispose();
 
     [Fact]
-    public void An_evicted_mount_loses_its_locks_and_queued_changes_and_gives_EIO()
+    public void An_evicted_mount_loses_its_locks_saves_its_queued_changes_and_gives_EIO()
     {
         (TestDrive drive, FileHandle home) = (_holders.Drive, _holders.Homes[0]);
         (TimedMount evicted, TimedMount other) = (_holders.Mounts[0], _holders.Mounts[1]);
@@ -26,7 +26,7 @@ public sealed class EvictionTests : IDisposable
         evicted.Write(file, 0, "fenced");
         Assert.Equal((Errno.EIO, Errno.EIO), (evicted.Flush(file), evicted.Find("warm6", home).Error));
         Assert.Equal(("x", ""), (Load(other, home, "warm7"), Load(other, home, "locked")));
-        Assert.Equal((1, 1), (evicted.Log.Count("has evicted"), evicted.Log.Count("warm7: an acknowledged")));
+        Assert.Equal((1, 1), (evicted.Log.Count("has evicted"), evicted.Store.Earlier.Count));
     }
 
     [Fact]

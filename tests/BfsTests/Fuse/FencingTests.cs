@@ -282,7 +282,7 @@ public sealed class FencingTests : IDisposable
         Assert.Equal((Errno.Ok, 0), (_mount.Fsync(_file), LockLosses));
         _drive.Idle(0.1);
         Assert.Equal(("mine", Errno.EAGAIN, 1), (ReadThere(),
-            _other.Lock(_there), _mount.Log.Count("lost the delegation")));
+            _other.Lock(_there), _mount.Log.Count("lost its delegation")));
     }
 
     [Fact]
@@ -322,7 +322,7 @@ public sealed class FencingTests : IDisposable
     public void Locked_files_can_be_changed_on_replicas_that_do_not_fence_yet_and_when_they_begin_to()
     {
         _drive.Version = 7;
-        Start(delegates: true);
+        Start();
         OpenFile made = _mount.Create("new");
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(made), _mount.Write(made, 0, "text")));
         Assert.Equal(Errno.Ok, _drive.Wait(_mount.Files.AllocateAsync(made, 0, 9, AllocateChange.Extend, null)));
@@ -343,7 +343,7 @@ public sealed class FencingTests : IDisposable
     public void A_lock_from_before_fencing_is_not_lost_to_an_earlier_change_by_another_mount()
     {
         _drive.Version = 7;
-        Start(delegates: true);
+        Start();
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Lock(_file, LockKind.None)));
         _drive.Version = 8;
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Write(_file, 0, "B")));

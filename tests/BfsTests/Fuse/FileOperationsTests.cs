@@ -633,6 +633,6 @@ public class FileOperationsTests
         fixture.Client.FailNext(FileOp.ReclaimOrphans, Errno.EAGAIN);
         fixture.Client.FailNext(FileOp.ReclaimOrphans, Errno.EAGAIN);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Stack.StartAsync()));
-        Assert.Equal(Enumerable.Repeat(FileOp.ReclaimOrphans, 3), fixture.Client.Log);
+        Assert.Equal([.. Enumerable.Repeat(FileOp.ReclaimOrphans, 3), FileOp.CountChanges], fixture.Client.Log);
     }
 }

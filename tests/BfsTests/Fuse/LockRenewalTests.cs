@@ -41,7 +41,7 @@ public sealed class LockRenewalTests : IDisposable
         _drive.Idle(OutlastingSeconds);
         Errno early = LockThere(s_first);
         Reconnect();
-        Assert.Equal((Errno.EAGAIN, "text", false), (early, ReadThere(), _mount.Log.Count("read-only") > 0));
+        Assert.Equal((Errno.EAGAIN, "text", 0), (early, ReadThere(), _mount.Conflicts.Count));
     }
 
     /// <summary>Under the delegation an unlock leaves the dirty pages of a memory map with the kernel.</summary>

@@ -119,7 +119,7 @@ public sealed class PartialHolderTests : IDisposable
     }
 
     [Fact]
-    public void A_mount_that_was_cut_off_loses_only_what_another_has_changed()
+    public void A_mount_that_was_cut_off_delays_only_those_that_need_its_files()
     {
         _drive[0].IsCutOff = true;
         Save(First, _homes[0], "warm6", "a");
@@ -131,12 +131,12 @@ public sealed class PartialHolderTests : IDisposable
         _drive[0].Reconnect();
         _drive.Idle(0.5);
         Assert.Equal(("a", "b"), (Load(_mounts[2], _homes[0], "warm6"), Load(First, _homes[0], "warm7")));
-        Assert.Equal(1, First.Log.Count("warm7: an acknowledged"));
+        Assert.Single(First.Conflicts);
     }
 
     /// <summary>The rename is refused, so the removal would meet the file that it was to replace. That stays.</summary>
     [Fact]
-    public void A_late_removal_that_meets_an_unexpected_file_leaves_no_orphan()
+    public void A_late_removal_spares_the_file_that_a_skipped_rename_was_to_replace()
     {
         FileHandle replaced = First.Find("warm6", _homes[0]).Value.Handle;
         _drive[0].IsCutOff = true;
@@ -147,7 +147,7 @@ public sealed class PartialHolderTests : IDisposable
         _drive[0].Reconnect();
         _drive.Idle(0.5);
         Assert.Equal(replaced, Second.Find("warm6", _homes[0]).Value.Handle);
-        Assert.Equal(2, First.Log.Count("an acknowledged"));
+        Assert.Equal(1, First.Log.Count("warm6: a rename to this name was skipped"));
     }
 
     [Fact]

@@ -1,5 +1,4 @@
 using BfsClient.Mount.WriteBack;
-using BfsCore;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TimedMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
@@ -9,9 +8,9 @@ namespace BfsTests.Fuse;
 /// <summary>Three mounts, each of which holds a directory of its own with the files warm0 to warm7.</summary>
 internal sealed class PartialHolders : IDisposable
 {
-    public PartialHolders(int? version = null)
+    public PartialHolders()
     {
-        Drive = new TestDrive { CanLosePower = true, Version = version ?? ProtocolVersion.Latest };
+        Drive = new TestDrive { CanLosePower = true };
         Mounts = [.. Enumerable.Range(0, 3).Select(_ => new TimedMount(Drive, delegates: true))];
         Homes = [.. Mounts.Select((mount, i) => mount.Mkdir($"home{i}"))];
         for (int i = 0; i < Mounts.Length; i++)

@@ -35,10 +35,9 @@ public sealed class PredictedWriteTests : IDisposable
     [Theory]
     [InlineData(4)]
     [InlineData(5)]
-    public void Holes_are_left_and_filled_without_waiting(int version)
+    public void Holes_are_left_and_filled_without_waiting(int seed)
     {
-        _drive.Version = version;
-        var random = new Random(version);
+        var random = new Random(seed);
         for (int round = 0; round < 40; round++)
         {
             OpenFile file = Create();

@@ -49,35 +49,33 @@ public sealed class PredictionRulesTests : IDisposable
     }
 
     /// <summary>
-    /// The seed, how many operations overlap, the least number of predictions in 20 000 operations, whether there are
-    /// quotas, and the protocol version if it is not the latest.
+    /// The seed, how many operations overlap, the least number of predictions in 20 000 operations, and whether there
+    /// are quotas.
     /// </summary>
-    public static TheoryData<ulong, int, int, bool, int?> Runs => new()
+    public static TheoryData<ulong, int, int, bool> Runs => new()
     {
-        { 1, 1, 800, false, null }, { 2, 1, 800, false, null }, { 3, 1, 800, false, null },
-        { 4, 5, 100, false, null }, { 5, 5, 100, false, null }, { 6, 12, 20, false, null },
-        { 7, 1, 500, true, null }, { 8, 1, 500, true, null }, { 9, 1, 500, true, null },
-        { 10, 5, 50, true, null }, { 11, 5, 50, true, null }, { 12, 12, 10, true, null },
-        { 13, 1, 800, false, 3 }, { 14, 5, 100, false, 3 },
+        { 1, 1, 800, false }, { 2, 1, 800, false }, { 3, 1, 800, false },
+        { 4, 5, 100, false }, { 5, 5, 100, false }, { 6, 12, 20, false },
+        { 7, 1, 500, true }, { 8, 1, 500, true }, { 9, 1, 500, true },
+        { 10, 5, 50, true }, { 11, 5, 50, true }, { 12, 12, 10, true },
+        { 13, 1, 800, false }, { 14, 5, 100, false },
     };
 
     [Theory]
     [MemberData(nameof(Runs))]
     public void Results_are_as_predicted_and_no_mount_sees_less_than_was_acknowledged(ulong seed, int together,
-        int minPredicted, bool hasLimits, int? version) => Run(seed, together, minPredicted, hasLimits, version, 2000);
+        int minPredicted, bool hasLimits) => Run(seed, together, minPredicted, hasLimits, 2000);
 
     /// <summary>Seed 238 once failed, and keeps its length.</summary>
     [Theory]
     [MemberData(nameof(Runs))]
-    [InlineData(238, 1, 300, true, null)]
+    [InlineData(238, 1, 300, true)]
     [Trait("Category", "Long")]
-    public void Results_stay_as_predicted_in_long_runs(ulong seed, int together, int minPredicted, bool hasLimits,
-        int? version) =>
-        Run(seed, together, minPredicted, hasLimits, version, TestSize.Of(seed == 238 ? 20_000 : 8_000, 20_000));
+    public void Results_stay_as_predicted_in_long_runs(ulong seed, int together, int minPredicted, bool hasLimits) =>
+        Run(seed, together, minPredicted, hasLimits, TestSize.Of(seed == 238 ? 20_000 : 8_000, 20_000));
 
-    private void Run(ulong seed, int together, int minPredicted, bool hasLimits, int? version, int operations)
+    private void Run(ulong seed, int together, int minPredicted, bool hasLimits, int operations)
     {
-        _drive.Version = version ?? _drive.Version;
         var random = new SimRandom(seed);
         for (int i = 0; i < operations; i += together)
         {

@@ -12,13 +12,13 @@ public sealed class RandomHolderTests
 
     /// <summary>Calls do not overlap, so each must see all before it, whichever mount has them queued.</summary>
     [Theory]
-    [InlineData(1, 20, null)]
-    [InlineData(2, 100, null)]
-    [InlineData(3, 400, null)]
-    [InlineData(4, 100, 7)]
-    public void Random_calls_see_each_other_and_none_is_mispredicted(ulong seed, int strayPerMille, int? version)
+    [InlineData(1, 20)]
+    [InlineData(2, 100)]
+    [InlineData(3, 400)]
+    [InlineData(4, 100)]
+    public void Random_calls_see_each_other_and_none_is_mispredicted(ulong seed, int strayPerMille)
     {
-        using PartialHolders holders = new(version);
+        using PartialHolders holders = new();
         (TestDrive drive, TimedMount[] mounts, FileHandle[] homes) = (holders.Drive, holders.Mounts, holders.Homes);
         SimRandom random = new(seed);
         Dictionary<(FileHandle Directory, string Name), string[]> model = [];
@@ -57,6 +57,6 @@ public sealed class RandomHolderTests
             drive.Pass(TimeSpan.FromMilliseconds(random.Choose(0, 0, 0, 1, 200)));
         }
         holders.AssertNoLoss();
-        Assert.InRange(mounts.Sum(mount => mount.Mutator.Predicted), version is null ? 40 : 1, 5000);
+        Assert.InRange(mounts.Sum(mount => mount.Mutator.Predicted), 40, 5000);
     }
 }

@@ -82,10 +82,10 @@ public sealed class RecallingInvokerTests : IDisposable
     }
 
     [Fact]
-    public void A_holder_that_does_not_return_it_loses_it_after_two_seconds()
+    public void A_holder_that_is_silent_loses_it_after_ten_seconds()
     {
         Task<InvokeResult>[] waiting = AskMany(3);
-        Pass(1900);
+        Pass(9900);
         Assert.DoesNotContain(waiting, w => w.IsCompleted);
         Pass(200);
         Assert.All(waiting, w =>

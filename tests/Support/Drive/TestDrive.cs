@@ -139,7 +139,7 @@ internal sealed class TestDrive : IDisposable
     {
         for (int i = 0; !call.IsCompleted; i++)
         {
-            Assert.True(i < 60_000, "the call never ends");
+            Assert.True(i < 120_000, "the call never ends");
             Pass(TimeSpan.FromMilliseconds(1));
         }
         return call.Result;
