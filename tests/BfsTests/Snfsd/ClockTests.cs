@@ -63,15 +63,18 @@ public sealed class ClockTests : IDisposable
     [Theory]
     [InlineData(-2)]
     [InlineData(2)]
-    public void A_recall_takes_two_seconds_however_the_clock_is_set(int hours)
+    public void A_recall_takes_ten_seconds_however_the_clock_is_set(int hours)
     {
         Assert.Equal(Errno.Ok, _volume.Delegate().Status);
         _volume.Client = 1;
         Assert.Equal(Errno.EDELEGATED, Recall());
         _volume.ClockOffsetNanos = hours * Hour;
-        _volume.NextTime += Second;
-        Assert.Equal(Errno.EDELEGATED, Recall());
-        _volume.NextTime += Second;
+        for (int i = 1; i < 20; i++)
+        {
+            _volume.NextTime += Second / 2;
+            Assert.Equal(Errno.EDELEGATED, Recall());
+        }
+        _volume.NextTime += Second / 2;
         Assert.Equal(Errno.Ok, Recall());
     }
 

@@ -30,7 +30,7 @@ public sealed class DelegationTests : IDisposable
         FileHandle file = As(1).NewFile(Root, "f");
         Assert.Equal(Errno.Ok, As(0).Delegate().Status);
         foreach (FileOp op in Enum.GetValues<FileOp>().Except([FileOp.Recall, FileOp.Return, FileOp.KeepOpen,
-            FileOp.CreateSnapshot, FileOp.RestoreSnapshot, FileOp.GetSnapshots]))
+            FileOp.CreateSnapshot, FileOp.RestoreSnapshot, FileOp.GetSnapshots, FileOp.CountChanges]))
         {
             Reply reply = As(1).Call(op, (ref WireWriter w) => w.Handle(file));
             Assert.Equal((op, Errno.EDELEGATED, 0), (op, reply.Status, reply.Body.Length));
@@ -159,11 +159,15 @@ public sealed class DelegationTests : IDisposable
     {
         As(0).Delegate(1);
         long recalled = _volume.NextTime;
-        As(1).Recall();
-        _volume.NextTime = recalled + (2 * Second) - 1;
+        for (int i = 0; i < 20; i++)
+        {
+            _volume.NextTime = recalled + (i * Second / 2);
+            Assert.Equal(Errno.EDELEGATED, As(1).Recall().Status);
+        }
+        _volume.NextTime = recalled + (10 * Second) - 1;
         Assert.Equal(Errno.EDELEGATED, As(1).Recall().Status);
         Assert.Equal(Errno.EDELEGATED, As(1).Create(Root, "f").Status);
-        long revoked = _volume.NextTime = recalled + (2 * Second);
+        long revoked = _volume.NextTime = recalled + (10 * Second);
         Assert.Equal(Errno.Ok, As(1).Recall().Status);
         Assert.Equal([1u], _volume.Parts.Touched.ToArray());
         Assert.Equal(Errno.Ok, As(1).Create(Root, "f").Status);

@@ -11,7 +11,6 @@ namespace BfsTests.Snfsd;
 /// </summary>
 public sealed class LateChangesTests : IDisposable
 {
-    private const long Second = 1_000_000_000;
     private static readonly FileHandle Root = FileHandle.Root;
     private readonly TestVolume _volume = new();
     private readonly FileHandle _directory;
@@ -49,9 +48,7 @@ public sealed class LateChangesTests : IDisposable
         Assert.Equal(Errno.Ok, given.Status);
         _givenNanos = new WireReader(given.Body).I64();
         _reserved = TestVolume.Reserved(given);
-        Assert.Equal(Errno.EDELEGATED, As(1).Recall().Status);
-        _volume.NextTime += 2 * Second;
-        Assert.Equal(Errno.Ok, _volume.Recall().Status);
+        As(1).Revoke();
     }
 
     /// <summary>What the first client did meanwhile arrives.</summary>

@@ -58,7 +58,7 @@ public sealed class PartialDelegationTests : IDisposable
     private long Await(Func<Errno> operation)
     {
         long begun = _volume.NextTime;
-        while (operation() == Errno.EDELEGATED && _volume.NextTime - begun < 10 * Second)
+        while (operation() == Errno.EDELEGATED && _volume.NextTime - begun < 20 * Second)
         {
             Pass(100 * Millisecond);
         }
@@ -158,18 +158,18 @@ public sealed class PartialDelegationTests : IDisposable
     }
 
     [Fact]
-    public void A_dead_holder_delays_one_operation_for_two_seconds_and_only_itself_afterwards()
+    public void A_dead_holder_delays_one_operation_for_ten_seconds_and_only_itself_afterwards()
     {
         Hold(0, _mine, _file);
         Hold(1, _theirs);
-        Assert.InRange(Await(() => Touch(1, _file)), 2 * Second, 2200 * Millisecond);
+        Assert.InRange(Await(() => Touch(1, _file)), 10 * Second, 10200 * Millisecond);
         Assert.Equal((Errno.Ok, Errno.Ok), (Touch(1, _mine), _volume.ReturnRecalled().Status));
         Assert.Equal(Errno.ESTALE, As(0).ReturnRecalled().Status);
         Assert.Null(_volume.Request(DelegationRequest.Extend));
         As(1).Return();
-        Pass(590 * Second);
+        Pass(60 * Second);
         Assert.Null(As(0).Request(DelegationRequest.Begin));
-        Pass(20 * Second);
+        Pass(10 * Second);
         Assert.NotNull(_volume.Request(DelegationRequest.Begin));
     }
 
@@ -206,7 +206,7 @@ public sealed class PartialDelegationTests : IDisposable
     {
         Hold(0, _mine);
         Pass(31 * Second);
-        for (int i = 0; i < 6; i++)
+        for (int i = 0; i < 24; i++)
         {
             As(1).Request(DelegationRequest.Begin);
             _volume.Return();
@@ -382,8 +382,9 @@ public sealed class PartialDelegationTests : IDisposable
     }
 
     [Fact]
-    public void A_new_mount_does_not_inherit_the_pause_of_a_revoked_one()
+    public void In_version_9_a_new_mount_does_not_inherit_the_pause_of_a_revoked_one()
     {
+        _volume.Version = 9;
         Hold(0, _file);
         Await(() => Touch(1, _file));
         As(0).ReclaimOrphans();

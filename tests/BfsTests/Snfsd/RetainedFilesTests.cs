@@ -95,12 +95,15 @@ public sealed class RetainedFilesTests : IDisposable
         FileHandle file = NewFile("file");
         As(1).Delegate();
         Pass(100);
-        As(0).Recall();
         if (returns)
         {
+            As(0).Recall();
             As(1).Return();
         }
-        _volume.NextTime += 3 * Second;
+        else
+        {
+            As(0).Revoke();
+        }
         Assert.Equal(Errno.Ok, As(0).Recall().Status);
         Removes("file");
         Reads(file);

@@ -45,7 +45,7 @@ public sealed class SilentHolderTests : IDisposable
     [Fact]
     public void The_first_snapshot_after_a_revocation_is_marked()
     {
-        Revoke();
+        Files.Revoke();
         _drive.Take("first");
         _drive.Take("second");
         Assert.Equal(["first"], Marked);
@@ -61,7 +61,7 @@ public sealed class SilentHolderTests : IDisposable
         FileHandle snapshot = _drive.Take("before");
         Files.Delegate();
         Files.Client = 1;
-        Revoke();
+        Files.Revoke();
         for (int i = 0; i < count; i++)
         {
             _drive.Restore(snapshot, "", RestoreOptions.DryRun);
@@ -78,7 +78,7 @@ public sealed class SilentHolderTests : IDisposable
         _drive.Take("before");
         Assert.Equal(Errno.Ok, Files.Delegate().Status);
         Files.Client = 1;
-        Revoke();
+        Files.Revoke();
         _drive.Take("first");
         _drive.Take("second");
 
@@ -92,7 +92,7 @@ public sealed class SilentHolderTests : IDisposable
     [Fact]
     public void Late_changes_mark_the_snapshots_though_they_bring_a_new_delegation()
     {
-        Revoke();
+        Files.Revoke();
         _drive.Take("first");
         _drive.Take("second");
         Files.NextTime += SnapshotDrive.Hour;
@@ -123,14 +123,14 @@ public sealed class SilentHolderTests : IDisposable
     [Fact]
     public void Any_number_of_holders_can_be_silent()
     {
-        Revoke();
+        Files.Revoke();
         for (int client = 2; client < Clients; client++)
         {
             Files.NextTime += SnapshotDrive.Hour;
             Files.Client = client;
             Assert.Equal(Errno.Ok, Files.Delegate().Status);
             Files.Client = 1;
-            Revoke();
+            Files.Revoke();
         }
         _drive.Take("first");
         _drive.Take("second");
@@ -150,7 +150,7 @@ public sealed class SilentHolderTests : IDisposable
         FileHandle snapshot = _drive.Take("before");
         Files.Delegate();
         Files.Client = 1;
-        Revoke();
+        Files.Revoke();
         Files.RestoreSnapshot(snapshot.Generation, "", RestoreOptions.DryRun);
         _drive.Take("meanwhile");
         Files.FinishBackgroundWork();
@@ -165,7 +165,7 @@ public sealed class SilentHolderTests : IDisposable
     [Fact]
     public void A_revoked_holder_that_returns_with_nothing_marks_no_snapshot()
     {
-        Revoke();
+        Files.Revoke();
         Files.Client = 0;
         Assert.Equal(Errno.ESTALE, Files.Return().Status);
         _drive.Take("first");
@@ -180,12 +180,5 @@ public sealed class SilentHolderTests : IDisposable
         // After the header of root without groups: how many changes precede these.
         BitConverter.TryWriteBytes(changes.AsSpan(12), FileLimits.Late + (ulong)Files.NextTime);
         Assert.Equal(Errno.Ok, Files.Execute(changes).Status);
-    }
-
-    private void Revoke()
-    {
-        Assert.Equal(Errno.EDELEGATED, Files.Recall().Status);
-        Files.NextTime += 3 * SnapshotDrive.Second;
-        Assert.Equal(Errno.Ok, Files.Recall().Status);
     }
 }

@@ -49,9 +49,8 @@ public sealed class StoredVolumeTests
         FileHandle small = volume.Lookup(directory, "small").Handle;
         FileAttributes before = volume.GetAttr(small).Attributes();
         // The client that had the delegation is gone; the other one did not wait, and has files open.
-        volume.NextTime += 3_000_000_000;
         volume.Client = 1;
-        Assert.Equal(Errno.Ok, volume.Recall().Status);
+        volume.Revoke();
         Assert.Equal(Errno.Ok, volume.ReclaimOrphans().Status);
         Assert.Equal(Errno.Ok, volume.KeepOpen(small).Status);
         volume.Client = 0;

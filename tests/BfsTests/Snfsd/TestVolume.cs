@@ -599,6 +599,18 @@ internal sealed class TestVolume : IDisposable
 
     public Reply Recall() => Call(FileOp.Recall, NoArguments);
 
+    /// <summary>Recalls as often as a mount does, until the silent holders have lost their delegations.</summary>
+    public void Revoke()
+    {
+        for (int i = 0; i < 2 * DelegationWire.SilenceSeconds; i++)
+        {
+            long time = NextTime;
+            Assert.Equal(Errno.EDELEGATED, Recall().Status);
+            NextTime = time + RecallDeadline.MaxPollGapNanos;
+        }
+        Assert.Equal(Errno.Ok, Recall().Status);
+    }
+
     public static byte[] ChangesOperation(params ReadOnlySpan<Change> changes)
     {
         Change[] all = changes.ToArray();
