@@ -104,7 +104,7 @@ public sealed class Relay : IDisposable
                 return new MountResult(
                     "the drive refuses this client's user: name one that it may act as, with -o uid=N,gid=N");
             }
-            _front = DokanFrontEnd.Over(_loop, _stack.Files, _stack.Root, user.Value, _options, Warn ?? (_ => { }));
+            _front = DokanFrontEnd.Over(_loop, _stack.Files, _stack.Mounted, user.Value, _options, Warn ?? (_ => { }));
         }
         else
         {

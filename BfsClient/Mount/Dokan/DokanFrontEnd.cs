@@ -61,7 +61,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     /// <param name="root">The directory to mount.</param>
     /// <param name="user">The credentials of all users of this machine.</param>
     /// <param name="warn">Receives errors that cannot be returned to programs.</param>
-    public static DokanFrontEnd Over(EventLoop loop, FileOperations operations, FileHandle root, Caller user,
+    public static DokanFrontEnd Over(EventLoop loop, FileOperations operations, MountRoot root, Caller user,
         RelayOptions options, Action<string> warn)
     {
         user = EffectiveUser.Of(user, options.Rights);
@@ -76,7 +76,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         };
         string label = options.Mount.Source[..Math.Min(options.Mount.Source.Length, MaxLabel)];
         // Programs take files with the same serial number and index for one.
-        uint serial = root.IsOfSnapshot() ? options.VolumeSerial ^ root.Generation : options.VolumeSerial;
+        uint serial = root.Handle.IsOfSnapshot() ? options.VolumeSerial ^ root.Handle.Generation : options.VolumeSerial;
         return new DokanFrontEnd(loop, files, options.MountPoint, options.Mount.ReadOnly, front =>
             new DokanOperations(loop, files, new Volume(label, serial),
                 new SecurityText(user.Uid, Descriptors.TextOf(owner)),

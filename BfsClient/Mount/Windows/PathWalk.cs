@@ -46,7 +46,7 @@ internal sealed class Route
 /// Resolves Windows paths case-insensitively. Symbolic links are followed while they stay on the drive; absolute ones
 /// dangle, since the mount points on other machines are unknown.
 /// </summary>
-internal sealed class PathWalk(FileOperations files, Caller caller, FoldedNames folded, FileHandle mounted)
+internal sealed class PathWalk(FileOperations files, Caller caller, FoldedNames folded, MountRoot mounted)
 {
     /// <summary>As many as Linux follows (path_resolution(7)).</summary>
     private const int MaxLinks = 40;
@@ -58,7 +58,8 @@ internal sealed class PathWalk(FileOperations files, Caller caller, FoldedNames 
     public async ValueTask<Outcome<(Route Parent, string Name)>> FindParentAsync(string path)
     {
         string[] names = path.Split('\\', StringSplitOptions.RemoveEmptyEntries);
-        Outcome<FileAttributes> root = await files.GetAttrAsync(caller, mounted);
+        await mounted.RefreshAsync();
+        Outcome<FileAttributes> root = await files.GetAttrAsync(caller, mounted.Handle);
         if (root.Failed)
         {
             return root.Error;

@@ -23,7 +23,7 @@ internal sealed partial class WindowsFileSystem
 {
     private readonly FileOperations _files;
     private readonly Caller _caller;
-    private readonly FileHandle _root;
+    private readonly MountRoot _root;
     private readonly InodeNumbers _inodeNumbers;
     private readonly FoldedNames _folded;
     private readonly PathWalk _walk;
@@ -35,10 +35,10 @@ internal sealed partial class WindowsFileSystem
     /// <param name="caller">The credentials of all users of this machine.</param>
     /// <param name="nowMicros">A monotonic clock, microseconds.</param>
     /// <param name="root">The directory to mount; null: the drive's root.</param>
-    public WindowsFileSystem(FileOperations files, Caller caller, Func<long> nowMicros, FileHandle? root = null)
+    public WindowsFileSystem(FileOperations files, Caller caller, Func<long> nowMicros, MountRoot? root = null)
     {
-        (_files, _caller, _root) = (files, caller, root ?? FileHandle.Root);
-        _inodeNumbers = new InodeNumbers(_root);
+        (_files, _caller, _root) = (files, caller, root ?? new MountRoot(FileHandle.Root));
+        _inodeNumbers = new InodeNumbers(_root.Handle);
         _folded = new FoldedNames(files, caller, nowMicros);
         _walk = new PathWalk(files, caller, _folded, _root);
         _permissions = new Permissions(files, caller);
@@ -126,7 +126,7 @@ internal sealed partial class WindowsFileSystem
 
     public async ValueTask<Answer<(long Available, long Total, long Free)>> SpaceAsync()
     {
-        Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, _root);
+        Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, _root.Handle);
         DriveStatistics drive = now.Value;
         return now.Failed ? NtStatuses.Of(now.Error)
             : (Bytes(drive.BlocksAvailable), Bytes(drive.Blocks), Bytes(drive.BlocksFree));

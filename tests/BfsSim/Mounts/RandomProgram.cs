@@ -278,11 +278,20 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SnapshotCh
 
     private Task ReadAsync(Descriptor file, int first, int last) => file.File.Discipline switch
     {
-        Discipline.Appends => file.ReadAppendedAsync(),
+        Discipline.Appends => FollowAsync(file),
         _ when random.PerMille(_scenario.MapsPerMille) => LoadAsync(file, first, last),
         _ => file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last,
             isSendfile: random.PerMille(_scenario.SendfilesPerMille)),
     };
+
+    /// <summary>tail -f: reads again and again, while other calls refresh the kernel's size.</summary>
+    private async Task FollowAsync(Descriptor file)
+    {
+        for (int i = file.Appends ? 1 : random.Choose(1, 8, 32); i > 0; i--)
+        {
+            await file.ReadAppendedAsync();
+        }
+    }
 
     private static async Task LoadAsync(Descriptor file, int first, int last)
     {

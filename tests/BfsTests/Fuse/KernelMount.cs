@@ -21,10 +21,11 @@ internal sealed class KernelMount : IDisposable
     public KernelMount(bool delegates = false, int maxDentries = KernelDentries.DefaultMaxEntries,
         Func<long>? wallNanos = null)
     {
+        Delegates = delegates;
         MountStackOptions options = new(1_000_000, Strict: false, LoopMount.Root)
         {
             Lease = Drive.Own,
-            HasDelegation = () => delegates,
+            HasDelegation = () => Delegates,
         };
         Stack = new MountStack(Drive.Own, options, () => 0, (_, _) => { }, Log.Add);
         Kernel = new TestKernel(Files, () => Drive.Own.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add,
@@ -39,6 +40,9 @@ internal sealed class KernelMount : IDisposable
     }
 
     public TestDrive Drive { get; } = TestDrive.Started(stepNanos: 1);
+
+    /// <summary>Whether the mount acts as if it held the whole drive.</summary>
+    public bool Delegates { get; set; }
 
     public TestLog Log { get; } = new();
 

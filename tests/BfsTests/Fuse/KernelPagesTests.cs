@@ -80,6 +80,17 @@ public sealed class KernelPagesTests : IDisposable
         Assert.Equal((true, 0, 0L), (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Stack.DirtyBytes));
     }
 
+    /// <summary>The replicas learn of this unlock at once, so no token would fence a later write-back.</summary>
+    [Fact]
+    public void Mapped_pages_are_written_back_at_the_unlock_if_the_lock_is_older_than_the_delegation()
+    {
+        (ulong file, ulong handle) = OpenAndRead("old");
+        Lock(_mount, file, handle, Exclusive);
+        _mount.Delegates = true;
+        Lock(_mount, file, handle, Unlocked);
+        Assert.Single(_mount.Invalidations);
+    }
+
     [Theory]
     [InlineData(false, 0ul)]
     [InlineData(true, 1ul)]

@@ -169,6 +169,7 @@ public sealed class WriteOrderTests
                 if (isSparse && at + count < data.Length && random.PerMille(200))
                 {
                     data.AsSpan(at, count).Clear();
+                    call = new(Errno.Ok);
                 }
                 else
                 {

@@ -116,7 +116,7 @@ internal sealed class WindowsDrive : IDisposable
 
     /// <summary>Takes a snapshot, and from now on shows that instead of the live drive.</summary>
     public void MountSnapshot() => Files = new WindowsFileSystem(_here.Files, new Caller(User, User),
-        () => _here.NowMicros, SnapshotWire.HandleOf(_drive.TakeSnapshot("a"), FileHandle.Root.Inode));
+        () => _here.NowMicros, new MountRoot(SnapshotWire.HandleOf(_drive.TakeSnapshot("a"), FileHandle.Root.Inode)));
 
     /// <summary>What a Linux mount does.</summary>
     public T OnLinux<T>(Func<FileOperations, Caller, ValueTask<T>> call) =>

@@ -180,7 +180,8 @@ internal sealed class InodeCache
         Take(inode, attributes, validUntilMicros);
         if (inode.IsRegular && (isResized || isModified))
         {
-            await _scheduler.PreemptAsync();
+            // Pages go from the front, so the last one of a large file stays for long.
+            await (isResized ? _scheduler.YieldAsync() : _scheduler.PreemptAsync());
             if (isResized)
             {
                 await PageCache.TruncateAsync(inode, (long)attributes.Size);
