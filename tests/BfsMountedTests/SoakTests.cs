@@ -12,7 +12,7 @@ public sealed class SoakTests : ClusterTest
     /// </summary>
     [Fact]
     [Trait("Category", "Long")]
-    public void Programs_lose_nothing_that_was_synced_while_faults_overlap()
+    public void Programs_lose_nothing_while_faults_overlap()
     {
         string report = Cluster.PathOf("report");
         Cluster.Script("scripts/soak.sh", ["--seed", "7", "--kills", "1", "--size", "512M", "--report", report,

@@ -29,7 +29,7 @@ public sealed class ProgramCheckerTests
     [InlineData(Open + CLocks + ALocks, "a lock that c/p holds")]
     [InlineData(Open + ALocks + "a/q Locking r/f 1 1 1 shared fcntl; a/q Locked r/f", "a lock that a/p holds")]
     [InlineData(Open + ALocks + "soak CutOff c; soak Full; soak Doomed c; " + BLocks, "a lock that a/p holds")]
-    [InlineData("soak CutOff a; soak Rollback; soak Calm; soak Round r; " + Open + ALocks + BLocks, "that a/p holds")]
+    [InlineData("soak CutOff a; soak Calm; soak Round r; " + Open + ALocks + BLocks, "that a/p holds")]
     [InlineData(AHasWritten + BLocks + "b/p Got r/f 1 0 map 0 0", "block 1 is 0, but version 100 was written before")]
     [InlineData(AHasWritten + BLocks + BWrites + BUnlocks + CLocks + "c/p Got r/f 1 1 call 100", "version 200")]
     [InlineData(Open + ALocks + "b/p Locking r/f 1 0 2 shared flock; " + AWrites + AUnlocks
@@ -60,8 +60,12 @@ public sealed class ProgramCheckerTests
     [InlineData("soak CutOff b; b/p Failed r/f ENOSPC pwrite", "no fault allows")]
     [InlineData("soak Guest b; b/p Failed r/n EPERM link; a/p Failed r/n EPERM link", "no fault allows")]
     [InlineData("soak Full; b/p Failed r/f ENOENT open", "no fault allows")]
-    [InlineData("soak Rollback; b/p Failed r/f EINTR unlock", "no fault allows")]
-    [InlineData("soak Rollback; b/p Failed r/f ENOTCONN open", "no fault allows")]
+    [InlineData("soak Full; b/p Failed r/f EINTR unlock", "no fault allows")]
+    [InlineData("soak CutOff b; b/p Failed r/f EROFS open", "no fault allows")]
+    [InlineData("soak Rollback; b/p Failed r/f EIO fsync", "no fault allows")]
+    [InlineData(Open + ALocks + "soak Rollback; " + BLocks, "a lock that a/p holds")]
+    [InlineData(AHasWritten + "soak Rollback; " + BLocks + "b/p Got r/f 1 1 call 0", "before this lock")]
+    [InlineData(Renamed + "soak Rollback; " + BFinds + "100", "its file is 100, but version 300")]
     public void A_wrong_history_fails_at_its_last_line(string history, string problem)
     {
         Finding?[] results = Check(history);
@@ -87,14 +91,12 @@ public sealed class ProgramCheckerTests
         + "soak Calm; a/p Locked r/f; a/p Got r/f 1 1 call 0; " + BWrites + "b/p Flushed r/f 1 close")]
     [InlineData(Open + ALocks + AWrites + "soak Doomed a; " + BLocks + "b/p Got r/f 1 1 call 0")]
     [InlineData("soak Doomed a; soak Calm; soak Round r; a/p Failed r/f ENOTCONN open")]
-    [InlineData(AHasWritten + ALocks + "soak Rollback; soak Calm; " + BLocks + "b/p Got r/f 1 1 call 0")]
     [InlineData(Open + ALocks + "soak Full; a/p Failed r/f ENOSPC pwrite; " + BLocks)]
     [InlineData(Appended + "b/p GotLog r/f 2 100; b/p Opening r/f 3; b/p GotLog r/f 3 300 100")]
     [InlineData(BFinds + "0; " + Renamed + BFinds + "300; " + Named + "b/p Found r/n 1 300")]
     [InlineData(Named + "b/p Opening r/n 1; c/p Renaming r/n 300; c/p Renamed r/n; b/p Found r/n 1 100")]
     [InlineData("c/p Renaming r/n 300; " + Named + "c/p Renamed r/n; " + BFinds + "100; " + BFinds + "300")]
     [InlineData(Named + "c/p Renaming r/n 0; " + BFinds + "0")]
-    [InlineData(Renamed + "soak Rollback; " + BFinds + "100; b/p Failed r/n ESTALE pread")]
     [InlineData("soak Doomed a; soak Round s; a/p Got r/f 1 0 call 7")]
     public void A_history_that_the_manual_allows_passes(string history) => Assert.All(Check(history), Assert.Null);
 
@@ -104,6 +106,15 @@ public sealed class ProgramCheckerTests
         Finding found = Check(AHasWritten + BLocks + BWrites + BUnlocks + CLocks + "c/p Got r/f 1 1 call 100")[^1]!;
         Assert.Equal(["a/p Writing", "b/p Writing", "b/p Unlocking", "c/p Locked", "c/p Got"],
             found.Evidence.Select(entry => $"{entry.Actor} {entry.Step}"));
+    }
+
+    [Theory]
+    [InlineData("a", true)]
+    [InlineData("c", false)]
+    public void Only_a_finding_that_involves_a_mount_that_was_cut_off_may_be_late(string cutOff, bool mayBeLate)
+    {
+        string history = $"soak CutOff {cutOff}; {Open}{AWrites}{ACloses}{BReopens}b/p Got r/f 2 1 call 0";
+        Assert.Equal(mayBeLate, Check(history)[^1]!.MayBeLate);
     }
 
     [Theory]

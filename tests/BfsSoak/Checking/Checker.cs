@@ -14,7 +14,6 @@ internal sealed class Checker
     private readonly Dictionary<string, CopyModel> _copies = [];
     private readonly Dictionary<string, string> _owners = [];
     private readonly HashSet<string> _doomed = [];
-    private readonly Dictionary<string, Func<bool>> _holds = [];
     private readonly Dictionary<string, int> _revokedAt = [];
     private readonly Dictionary<string, int[]> _acknowledgedAtOpen = [];
     private readonly Dictionary<string, (string Mount, string Detail)> _finalReads = [];
@@ -26,7 +25,11 @@ internal sealed class Checker
     /// <summary>For each condition, the last line at which it held; int.MaxValue while it does.</summary>
     private readonly Dictionary<Step, int> _heldUntil = [];
 
+    /// <summary>The same for each machine that was cut off, or whose mount was doomed.</summary>
+    private readonly Dictionary<string, int> _awayUntil = [];
+
     private int _line;
+    private int _lastCalm;
     private bool _quiet;
 
     /// <summary>The files that were written and not removed.</summary>
@@ -34,11 +37,7 @@ internal sealed class Checker
 
     /// <summary>Whether a fault since the actor's last Open or Synced could have cost it data.</summary>
     public bool WasDisturbed(string actor) => _doomed.Contains(actor.Split('/')[0])
-        || Held(Step.Rollback, _exposedSince.GetValueOrDefault(actor))
         || Held(Step.Full, _exposedSince.GetValueOrDefault(actor));
-
-    /// <param name="isHolding">Whether a lost change keeps the mount read-only, or has just done so.</param>
-    public void WatchHolds(string mount, Func<bool> isHolding) => _holds[mount] = isHolding;
 
     /// <returns>The violation that this line shows, or null.</returns>
     public string? Check(Entry entry)
@@ -51,6 +50,7 @@ internal sealed class Checker
             Step.Read => CheckRead(entry),
             Step.Dated => CheckDate(entry),
             Step.Checkpoint => CheckDigest(entry),
+            Step.Overtaken => CheckOvertaking(entry),
             // A replica also repairs its state if it had run ahead of a rollback, or had no room to save it.
             Step.Diverged when !Held(Step.Rollback, _line) && !Held(Step.Full, _line) =>
                 $"it has diverged: {entry.Detail}",
@@ -98,6 +98,10 @@ internal sealed class Checker
                 break;
             case Step.Doomed:
                 _doomed.Add(entry.Subject);
+                _awayUntil[MachineOf(entry.Subject)] = int.MaxValue;
+                break;
+            case Step.CutOff:
+                _awayUntil[entry.Subject] = int.MaxValue;
                 break;
             case Step.Revoked:
                 _revokedAt[entry.Subject] = _line;
@@ -107,6 +111,11 @@ internal sealed class Checker
                 break;
             case Step.Calm:
                 _heldUntil.Keys.ToList().ForEach(step => _heldUntil[step] = Math.Min(_heldUntil[step], _line));
+                foreach (string machine in _awayUntil.Keys.Where(HasWorkingMount).ToList())
+                {
+                    _awayUntil[machine] = Math.Min(_awayUntil[machine], _line);
+                }
+                _lastCalm = _line;
                 break;
             case Step.Quiet:
                 _quiet = true;
@@ -114,19 +123,27 @@ internal sealed class Checker
         }
     }
 
+    private static string MachineOf(string mount) => mount.Split('.')[0];
+
+    private bool HasWorkingMount(string machine) => _owners.Keys.Except(_doomed).Any(m => MachineOf(m) == machine);
+
     private bool Held(Step condition, int since) => _heldUntil.TryGetValue(condition, out int until) && until >= since;
 
     private string? CheckSync(Entry entry) => _files[entry.Subject].Unsynced.Any(w => w.Refused)
         ? "fsync acknowledged a write of a revoked client" : null;
+
+    /// <summary>The logs are read now and then, so the cause may lie in the last episode.</summary>
+    private string? CheckOvertaking(Entry entry) =>
+        _awayUntil.GetValueOrDefault(entry.Subject, -1) >= _lastCalm || Held(Step.Full, _lastCalm) ? null
+            : $"it was not away, but has logged: {entry.Detail}";
 
     private string? CheckError(Entry entry)
     {
         int since = _exposedSince.GetValueOrDefault(entry.Actor);
         bool allowed = _doomed.Contains(entry.Mount) || entry.Word(0) switch
         {
-            // ENOENT: the file or directory itself was not synced yet.
-            "EIO" or "ESTALE" or "ENOENT" when Held(Step.Rollback, since) => true,
-            "EROFS" or "EIO" or "FAILED" when _holds.GetValueOrDefault(entry.Mount)?.Invoke() == true => true,
+            // A change that found no room after it was acknowledged is saved for the next mount.
+            "EIO" => Held(Step.Full, since) && entry.Word(1) is "fsync" or "close" or "open",
             "ESTALE" when CopyModel.Split(entry.Subject).Copy is { } copy => !_copies.ContainsKey(copy),
             "ESTALE" => _files.GetValueOrDefault(entry.Subject) is { Removed: true },
             "ENOSPC" => Held(Step.Full, since),
@@ -163,7 +180,7 @@ internal sealed class Checker
         return _owners.TryGetValue(path.Split('/')[0], out string? owner) && owner != words[0]
             ? $"it belongs to user {words[0]}, not {owner}"
             : _files[path].Judge(words[1..], acknowledged, _revokedAt.GetValueOrDefault(mount, int.MaxValue),
-                copiedAt);
+                copiedAt, mayLackWrites: Held(Step.Full, _files[path].CreatedAt));
     }
 
     private string? CheckAgreement(Entry entry)

@@ -45,7 +45,9 @@ internal enum Step
     /// <summary>The revocation of the mount's client was confirmed.</summary>
     Revoked,
 
-    /// <summary>More than f replicas may lose what they had not synced, until <see cref="Calm"/>.</summary>
+    /// <summary>
+    /// More than f replicas may lose what they had not synced, until <see cref="Calm"/>. No program may notice that.
+    /// </summary>
     Rollback,
 
     /// <summary>Disks are full, until <see cref="Calm"/>.</summary>
@@ -78,8 +80,13 @@ internal enum Step
     /// <summary>Subject: the directory of a new round of the random programs. The last round is over.</summary>
     Round,
 
-    /// <summary>Subject: a machine whose mounts may not reach the replicas, until <see cref="Calm"/>.</summary>
+    /// <summary>
+    /// Subject: a machine that may be away for longer than the replicas wait for it, until <see cref="Calm"/>.
+    /// </summary>
     CutOff,
+
+    /// <summary>Subject: a machine. Detail: its log line on a lost delegation, lost locks or a conflict.</summary>
+    Overtaken,
 
     /// <summary>The steps of the random programs begin here. Detail: a number for the descriptor.</summary>
     Opening,

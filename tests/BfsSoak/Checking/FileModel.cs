@@ -66,16 +66,18 @@ internal sealed class FileModel(string path, int createdAt)
     /// <param name="acknowledged">What was acknowledged before it opened the file.</param>
     /// <param name="hiddenFrom">It must not see writes from this place in the history on.</param>
     /// <param name="copiedAt">If it has read a copy: the place in the history by which that was made.</param>
-    public string? Judge(string[] blocks, int[] acknowledged, int hiddenFrom, int copiedAt)
+    /// <param name="mayLackWrites">A write may have failed for lack of space, and later ones not.</param>
+    public string? Judge(string[] blocks, int[] acknowledged, int hiddenFrom, int copiedAt, bool mayLackWrites)
     {
+        bool mayHaveGaps = Kind != FileKind.Append || mayLackWrites;
         Write[] truncations = [.. _writes.Values.Where(w => w.Truncates && w.Line <= copiedAt)];
         bool MayBeEmpty(int index) => acknowledged.ElementAtOrDefault(index) == 0
             || truncations.Any(t => index >= t.First && t.Version >= acknowledged[index]);
 
         for (int i = 0; i < blocks.Length; i++)
         {
-            if (!(blocks[i] == Blocks.Hole && MayBeEmpty(i))
-                && Judge(i, blocks[i], acknowledged.ElementAtOrDefault(i), hiddenFrom) is { } problem)
+            if (!(blocks[i] == Blocks.Hole && mayHaveGaps && MayBeEmpty(i))
+                && Judge(i, blocks[i], acknowledged.ElementAtOrDefault(i), hiddenFrom, mayLackWrites) is { } problem)
             {
                 return $"block {i} {problem}";
             }
@@ -93,11 +95,12 @@ internal sealed class FileModel(string path, int createdAt)
     public int? FirstWrittenAfter(int line, string[] blocks) => _writes.Values
         .FirstOrDefault(w => w.Line > line && blocks.Any(b => b.TrimEnd(Blocks.Misplaced) == $"{w.Version}"))?.Version;
 
-    private string? Judge(int index, string block, int acknowledged, int hiddenFrom)
+    private string? Judge(int index, string block, int acknowledged, int hiddenFrom, bool mayLackWrites)
     {
         if (block == Blocks.Hole)
         {
-            return $"is a hole, but fsync acknowledged version {acknowledged}";
+            return acknowledged == 0 ? "is a hole, but the file is written in order"
+                : $"is a hole, but fsync acknowledged version {acknowledged}";
         }
         if (!int.TryParse(block.TrimEnd(Blocks.Misplaced), CultureInfo.InvariantCulture, out int version))
         {
@@ -107,13 +110,14 @@ internal sealed class FileModel(string path, int createdAt)
         {
             return $"has version {version}, which nobody wrote";
         }
-        // An append lands early if the one before it was lost; fsync must then have failed.
         bool misplaced = block.EndsWith(Blocks.Misplaced) || index < write.First || index >= write.First + write.Count;
+        // An append lands early if the one before it has failed; fsync must then fail too.
+        bool mayLandEarly = Kind == FileKind.Append && mayLackWrites && acknowledged == 0;
         return write switch
         {
             { Refused: true } => $"has version {version}, which a revoked client wrote",
             _ when write.Line >= hiddenFrom => $"has version {version}, written after this reader's client was revoked",
-            _ when misplaced && (Kind != FileKind.Append || acknowledged > 0) => "holds data from another offset",
+            _ when misplaced && !mayLandEarly => "holds data from another offset",
             _ when version < acknowledged => $"has version {version}, but fsync acknowledged version {acknowledged}",
             _ => null,
         };

@@ -25,7 +25,7 @@ internal sealed class Observer(History history) : IDisposable
     /// <summary>The first violation; its evidence ends with the line that shows it.</summary>
     public Finding? Violation { get; private set; }
 
-    /// <summary>The random programs have seen a violation in this round, which awaits <see cref="Decide"/>.</summary>
+    /// <summary>This round has a finding that <see cref="Finding.MayBeLate"/>; see <see cref="Decide"/>.</summary>
     public bool HasSuspicion => Current(() => _suspicion is not null);
 
     /// <inheritdoc cref="RoundModel.MayHideLoss"/>
@@ -63,15 +63,6 @@ internal sealed class Observer(History history) : IDisposable
     public string LastStepOf(string actor) => Current(() => _programs.LastStepOf(actor));
 
     public bool WasDisturbed(string actor) => Current(() => _checker.WasDisturbed(actor));
-
-    /// <inheritdoc cref="Checker.WatchHolds"/>
-    public void WatchHolds(string mount, Func<bool> isHolding)
-    {
-        lock (_lock)
-        {
-            _checker.WatchHolds(mount, isHolding);
-        }
-    }
 
     /// <summary>Makes the suspicion, if there is one, a violation; or drops it.</summary>
     public void Decide(bool excused)
@@ -120,9 +111,14 @@ internal sealed class Observer(History history) : IDisposable
         {
             Violation ??= new Finding(problem, entry);
         }
-        if (_programs.Check(entry) is { } finding)
+        Finding? finding = _programs.Check(entry);
+        if (finding is { MayBeLate: true })
         {
             _suspicion ??= finding;
+        }
+        else
+        {
+            Violation ??= finding;
         }
         switch (entry.Step)
         {

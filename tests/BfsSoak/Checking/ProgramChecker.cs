@@ -39,9 +39,7 @@ internal sealed class ProgramChecker
             _lastSteps[entry.Actor] = entry;
             // Nobody waits for the programs of a doomed mount, so they may still be in an earlier round.
             return entry.Subject.Split('/')[0] == _round?.Directory && _round.Check(new Line(_line, entry)) is { } found
-                ? new Finding($"{entry.Actor}, {entry.Subject}: {found.Problem}",
-                    [.. found.Evidence.Distinct().OrderBy(e => e.Seconds), entry])
-                : null;
+                ? Describe(found, entry, _round) : null;
         }
         switch (entry.Step)
         {
@@ -49,8 +47,8 @@ internal sealed class ProgramChecker
                 _lostLocks += _round?.LostLocks ?? 0;
                 _round = new RoundModel(entry.Subject, ExcusesOf);
                 break;
-            case Step.Rollback or Step.Full:
-                _ofAll |= entry.Step == Step.Full ? Excuse.Full : Excuse.Rollback;
+            case Step.Full:
+                _ofAll |= Excuse.Full;
                 break;
             case Step.CutOff:
                 _cutOffMachines.Add(entry.Subject);
@@ -69,6 +67,15 @@ internal sealed class ProgramChecker
         // A round keeps its excuses to its end: its files may show the fault at any time.
         _round?.Allow(_ofAll);
         return null;
+    }
+
+    private static Finding Describe(Finding found, Entry entry, RoundModel round)
+    {
+        Entry[] evidence = [.. found.Evidence.Distinct().OrderBy(e => e.Seconds), entry];
+        return new Finding($"{entry.Actor}, {entry.Subject}: {found.Problem}", evidence)
+        {
+            MayBeLate = evidence.Any(line => round.WasCutOff(line.Mount)),
+        };
     }
 
     /// <param name="mount">"MACHINE.LIFE".</param>

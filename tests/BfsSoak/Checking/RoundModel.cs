@@ -25,6 +25,8 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
     /// <summary>A mount was cut off and then killed or revoked: it cannot log that it lost its delegation.</summary>
     public bool MayHideLoss => _mounts.Values.Any(mount => mount.Has(Excuse.CutOff) && mount.Has(Excuse.Doomed));
 
+    public bool WasCutOff(string mount) => _mounts.GetValueOrDefault(mount)?.Has(Excuse.CutOff) == true;
+
     public bool HasFailed(string actor) => _programs.GetValueOrDefault(actor)?.HasFailed == true;
 
     /// <summary>Takes note of the faults that are in effect now.</summary>
@@ -82,12 +84,9 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         // EFAULT stands for SIGBUS. FAILED is a listing, or the removal of the round's directory.
         Excuse enough = line.Entry.Word(0) switch
         {
-            "EIO" or "ESTALE" or "EFAULT" => Excuse.CutOff | Excuse.Rollback | Excuse.Full,
-            "EROFS" => Excuse.CutOff,
-            "ENOENT" or "EEXIST" => Excuse.Rollback,
+            "EIO" or "ESTALE" or "EFAULT" => Excuse.CutOff | Excuse.Full,
             "EPERM" or "EACCES" when line.Entry.Word(1) == "link" => Excuse.Guest,
-            "ENOSPC" => Excuse.Full,
-            "FAILED" => Excuse.Rollback | Excuse.Full,
+            "ENOSPC" or "FAILED" => Excuse.Full,
             _ => Excuse.None,
         };
         return program.Mount.Has(enough) ? null : new Finding($"no fault allows this error: {line.Entry.Detail}");
@@ -176,7 +175,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
     {
         OpenFile file = program.FileOf(entry);
         string version = entry.Word(1);
-        if (program.Mount.Has(Excuse.Rollback | Excuse.Full) && !version.Contains(':'))
+        if (program.Mount.Has(Excuse.Full) && !version.Contains(':'))
         {
             // Any part of the file may be lost; only another file's data is wrong.
             return null;
@@ -194,7 +193,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
     {
         LockModel granted = program.Lock!;
         granted.Granted = line;
-        if (granted.Mount.Has(Excuse.CutOff | Excuse.Rollback | Excuse.Doomed))
+        if (granted.Mount.Has(Excuse.CutOff | Excuse.Doomed))
         {
             // It may be lost already.
             return null;

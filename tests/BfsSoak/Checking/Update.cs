@@ -9,20 +9,17 @@ internal enum Excuse
 {
     None = 0,
 
-    /// <summary>It may lose its locks, the writes under them, and removed files that it has open.</summary>
+    /// <summary>It is away for long, and may lose its locks, the writes under them, and open removed files.</summary>
     CutOff = 1,
 
     /// <summary>Any write may fail, and removed files may be freed.</summary>
     Full = 2,
 
-    /// <summary>Anything that was not synced may be undone, locks included.</summary>
-    Rollback = 4,
-
     /// <summary>Its relay is killed or its client revoked.</summary>
-    Doomed = 8,
+    Doomed = 4,
 
     /// <summary>Its client may act as some users only, and cannot link the files of others.</summary>
-    Guest = 16,
+    Guest = 8,
 }
 
 /// <summary>A mount during one round.</summary>
@@ -71,7 +68,7 @@ internal sealed class Update(MountState mount, Line began, string version)
     /// <summary>Why the reader must see this update or a later one; null if it need not.</summary>
     public Finding? PromiseTo(Viewpoint view)
     {
-        if (mount.Has(Excuse.Doomed | Excuse.Full | Excuse.Rollback))
+        if (mount.Has(Excuse.Doomed | Excuse.Full))
         {
             return null;
         }

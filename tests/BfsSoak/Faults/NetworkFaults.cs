@@ -10,6 +10,9 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
     /// <summary>A mount may have 16 MB to write in four copies, which must not outlast the run's timeout.</summary>
     private const int MinMountMegabits = 5;
 
+    /// <summary>A shorter outage excuses nothing: half of what the replicas wait, as requests back off.</summary>
+    private const int ShortOutageMillis = 5000;
+
     private Network Network => cluster.Network!;
 
     private Machine[] Mounts => [.. clients.All.Select(m => m.Client.Machine)];
@@ -17,6 +20,10 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
     public ActiveFault Cut(Replica[] targets, int variant)
     {
         Machine[] inside = MachinesOf(targets), mounts = Mounts;
+        if (variant / 16 % 4 == 3)
+        {
+            return Interrupt(mounts[variant / 64 % mounts.Length], millis: 500 + (variant % 3000));
+        }
         Machine[] replicas = [.. MachinesOf(cluster.Replicas).Except(inside)];
         (string whom, Machine[] outside) = (variant % 4) switch
         {
@@ -33,9 +40,8 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
             1 => ("from {1} to {0}", incoming),
             _ => ("between {0} and {1}", [.. outgoing, .. incoming]),
         };
-        Array.ForEach([.. outside.Intersect(mounts)], m => run.History.Add("soak", Step.CutOff, m.Name));
-        return Of("cut the links " + how.Replace("{0}", Replica.Names(targets)).Replace("{1}", whom),
-            links.Select(link => Network.Cut(link.From, link.To)));
+        return new ActiveFault("cut the links " + how.Replace("{0}", Replica.Names(targets)).Replace("{1}", whom),
+            CutLinks(links, [.. outside.Intersect(mounts)]));
     }
 
     /// <summary>A slow mount is not cut off: it must keep its locks and its writes.</summary>
@@ -49,9 +55,12 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
             _ => ("link", true, true),
         };
         int bufferMillis = variant / 12 % 4 == 0 ? 1000 : 100;
-        Machine[] mounts = megabits >= MinMountMegabits && variant / 48 % 2 == 0 ? Mounts[..1] : [];
-        return Of($"limited the {which} of {Names(targets, mounts)} to {megabits} Mbit/s, {bufferMillis} ms of buffer",
-            MachinesOf(targets).Concat(mounts).Select(m => Network.Throttle(m, up, down, megabits, bufferMillis)));
+        // With more than f targets no progress is demanded, so a mount can have the slowest link in their place.
+        bool isTooSlow = megabits < MinMountMegabits;
+        Machine[] mounts = variant / 48 % 2 == 0 && (!isTooSlow || targets.Length > cluster.Shape.F) ? Mounts[..1] : [];
+        Replica[] replicas = isTooSlow && mounts.Length > 0 ? [] : targets;
+        return Of($"limited the {which} of {Names(replicas, mounts)} to {megabits} Mbit/s, {bufferMillis} ms of buffer",
+            MachinesOf(replicas).Concat(mounts).Select(m => Network.Throttle(m, up, down, megabits, bufferMillis)));
     }
 
     public ActiveFault ShrinkMtu(Replica[] targets, int variant)
@@ -97,12 +106,36 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
     private static Machine[] MachinesOf(Replica[] replicas) => [.. replicas.Select(r => r.Machine)];
 
     private static string Names(Replica[] replicas, Machine[] mounts) =>
-        Replica.Names(replicas) + string.Concat(mounts.Select(m => $" and mount {m.Name}"));
+        replicas.Length == 0 ? $"mount {mounts[0].Name}"
+            : Replica.Names(replicas) + string.Concat(mounts.Select(m => $" and mount {m.Name}"));
 
     /// <param name="injections">Enumerating them injects the fault.</param>
     private static ActiveFault Of(string description, IEnumerable<Action> injections)
     {
         Action[] repairs = [.. injections];
         return new ActiveFault(description, () => Array.ForEach(repairs, repair => repair()));
+    }
+
+    /// <summary>A short outage of one mount, which is over when the next fault comes.</summary>
+    private ActiveFault Interrupt(Machine mount, int millis)
+    {
+        Action repair = CutLinks([.. cluster.Replicas.Select(replica => (mount, replica.Machine))], [mount]);
+        run.Sleep(millis);
+        repair();
+        return new ActiveFault($"cut mount {mount.Name} off for {millis} ms");
+    }
+
+    /// <param name="mounts">They count as cut off once the outage is no longer short.</param>
+    /// <returns>The repair.</returns>
+    private Action CutLinks((Machine From, Machine To)[] links, Machine[] mounts)
+    {
+        Timer timer = new(_ => Array.ForEach(mounts, mount => run.History.Add("soak", Step.CutOff, mount.Name)),
+            state: null, ShortOutageMillis, Timeout.Infinite);
+        Action[] repairs = [.. links.Select(link => Network.Cut(link.From, link.To))];
+        return () =>
+        {
+            Array.ForEach(repairs, repair => repair());
+            timer.Dispose();
+        };
     }
 }

@@ -261,6 +261,10 @@ internal sealed partial class Cluster : IDisposable
                 throw new SoakFailure($"replica {replica.Id} has crashed: {crash.Value}");
             }
         }
+        foreach (Machine machine in Machines)
+        {
+            machine.RecordOvertakings();
+        }
         // A mount survives these, and a fault may excuse the EIO that the program got.
         if (Machines.FirstOrDefault(m => m.RelayLog.Contains("internal error", StringComparison.Ordinal)) is { } client)
         {

@@ -8,12 +8,15 @@ namespace BfsSoak.Machines;
 /// </summary>
 internal sealed class Machine
 {
-    /// <summary>What a relay logs when it stalled so long that others went on without its last changes.</summary>
-    public const string LostDelegation = "lost the delegation";
+    private const string LostDelegation = "lost its delegation";
+
+    /// <summary>What a relay logs when other mounts have gone on without it.</summary>
+    private static readonly string[] s_overtakings = [LostDelegation, "were lost to another machine", "conflict: "];
 
     private readonly Run _run;
     private readonly bool _isolated;
     private readonly string[] _variables;
+    private readonly HashSet<string> _recorded = [];
 
     /// <param name="clockLibrary">Null: it has the true time.</param>
     public Machine(Run run, string name, Network? network, bool withDisk, bool behindNat, string? clockLibrary)
@@ -56,6 +59,21 @@ internal sealed class Machine
     private string ClockFile => Path.Combine(Directory, "clock");
 
     private string BootFile => Path.Combine(Directory, "boot_id");
+
+    /// <summary>Adds the new lines of its relays' logs that the checker must judge to the history.</summary>
+    public void RecordOvertakings()
+    {
+        lock (_recorded)
+        {
+            foreach (string line in RelayLog.Split('\n'))
+            {
+                if (s_overtakings.Any(text => line.Contains(text, StringComparison.Ordinal)) && _recorded.Add(line))
+                {
+                    _run.History.Add("log", Checking.Step.Overtaken, Name, line);
+                }
+            }
+        }
+    }
 
     public string PathOf(string name) => Path.Combine(Home, name);
 

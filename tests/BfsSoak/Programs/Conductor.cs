@@ -25,10 +25,6 @@ internal sealed class Conductor(Run run, Cluster cluster)
     /// <summary>Plays a round, and fails the run if its history is wrong.</summary>
     public void Play(Round round, Mount[] mounts)
     {
-        // A fault excuses the programs' errors only in its own round.
-        run.Await("the mounts to take changes again",
-            () => mounts.FirstOrDefault(m => !m.IsDoomed && m.Losses.IsHolding()) is { } held
-                ? $"mount {held.Name} does not" : null);
         int Losses() => mounts.Sum(m => m.Client.Machine.LostDelegations);
         int before = Losses();
         bool excused = false;
@@ -37,14 +33,12 @@ internal sealed class Conductor(Run run, Cluster cluster)
             Conduct(round, mounts);
             if (run.Observer.HasSuspicion)
             {
-                // A busy machine can cause this fault at any time, and only the relay can tell, afterwards.
+                // Only the relay can tell whether it was away for too long, and only afterwards.
                 run.Sleep(LogDelayMillis);
-                bool isLogged = Losses() > before;
-                excused = isLogged || run.Observer.MayHideLoss;
+                excused = Losses() > before || run.Observer.MayHideLoss;
                 if (excused)
                 {
-                    run.Say($"  {Directory} does not count: a mount "
-                        + (isLogged ? $"stalled, and {Machine.LostDelegation}" : "was cut off, and has ended"));
+                    run.Say($"  in {Directory}, changes of a mount that was cut off were late");
                 }
             }
         }

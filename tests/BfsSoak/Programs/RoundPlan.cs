@@ -90,7 +90,7 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
     private const int SyncMillis = 5000;
 
     /// <summary>Programs come upon what a dead mount holds, and its delegation is revoked.</summary>
-    private const int RevokeMillis = 5000;
+    private const int RevokeMillis = 13_000;
 
     /// <summary>With rare visits mounts keep their leases, also on a busy machine.</summary>
     private const int RareVisitMillis = 4000, FrequentVisitMillis = 250;

@@ -154,7 +154,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
             {
                 throw new SoakFailure($"mount {mount.Name} was evicted, but can sync the drive");
             }
-            return mount.Losses.WasEvicted ? null : "it has not";
+            return mount.HasLoggedEviction ? null : "it has not";
         });
         run.Sleep(FencedMillis);
         Drop(mount);

@@ -8,11 +8,12 @@ namespace BfsSoak.Workload;
 /// <summary>One life of a mount, from "bfs mount" to the end of its relay, and the processes on it.</summary>
 internal sealed class Mount
 {
-    private const int AttendMillis = 1000;
+    private const string Eviction = "has evicted this mount";
 
     private readonly Run _run;
     private readonly Process _worker;
     private readonly Lock _lock = new();
+    private readonly int _earlierEvictions;
     private int _readsAsked;
     private volatile bool _doomed;
     private volatile bool _finished;
@@ -20,8 +21,7 @@ internal sealed class Mount
     public Mount(Run run, Client client, string name)
     {
         (_run, Client, Name) = (run, client, name);
-        Losses = new LossWatch(client.Machine);
-        run.Observer.WatchHolds(name, Losses.IsHolding);
+        _earlierEvictions = Evictions;
         client.Machine.Insist("mount", client.MountArguments);
         run.History.Add("soak", Step.Mounted, name, $"{(client.IsSquashed ? Client.Nobody : Posix.User)}");
         if (client.IsGuest)
@@ -33,12 +33,9 @@ internal sealed class Mount
             _finished |= line == Worker.Finish;
             run.History.Add("soak", Step.Note, name, line);
         });
-        new Thread(() => run.Guard(Attend)) { IsBackground = true }.Start();
     }
 
     public Client Client { get; }
-
-    public LossWatch Losses { get; }
 
     /// <summary>Also the name of the directory that it writes in.</summary>
     public string Name { get; }
@@ -51,9 +48,13 @@ internal sealed class Mount
 
     public bool HasFinished => _finished;
 
+    public bool HasLoggedEviction => Evictions > _earlierEvictions;
+
     public bool IsReading => !HasRead(_readsAsked);
 
     public IEnumerable<string> Writers => Enum.GetValues<FileKind>().Select(kind => Writer.ActorOf(Name, kind));
+
+    private int Evictions => Client.Machine.RelayLog.AsSpan().Count(Eviction);
 
     public void StartPrograms() => Programs = [.. Enumerable.Range(0, RoundPlan.ProgramsPerMount)
         .Select(index => new ProgramProcess(_run, $"{Name}/p{index}", Client.MountPoint))];
@@ -117,22 +118,6 @@ internal sealed class Mount
         _worker.Kill();
         _worker.WaitForExit();
         Array.ForEach(Programs, p => p.End());
-        _run.Retry($"bfs unmount on {Client.Machine.Name}", () =>
-        {
-            Outcome outcome = Client.Machine.Bfs("unmount", Client.MountPoint);
-            // The checker has judged whether a fault explains the losses that the command reports.
-            bool reportsLosses = Losses.HasAny
-                && outcome.Output.Contains("had acknowledged are lost", StringComparison.Ordinal);
-            return outcome.Failed && !reportsLosses ? outcome.Output : null;
-        });
-    }
-
-    /// <summary>The mount's user, who resumes it after each lost change.</summary>
-    private void Attend()
-    {
-        for (; !_doomed && !_worker.HasExited && !_run.IsOver; Thread.Sleep(AttendMillis))
-        {
-            Losses.ResumeIfStopped(Client.MountPoint);
-        }
+        Client.Machine.Insist("unmount", Client.MountPoint);
     }
 }

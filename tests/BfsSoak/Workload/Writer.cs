@@ -142,7 +142,7 @@ internal sealed class Writer(Worker worker, History history, string mount, strin
                 Posix.Sync(file);
             });
             Posix.Rename(temporary, FullPath);
-            // Leaves a power failure time to come between the rename and the fsync that must report its loss.
+            // Leaves a power failure time to come between the rename and its fsync.
             Thread.Sleep(random.Next(400));
             AwaitSyncs();
             Sync(directory);
