@@ -168,6 +168,7 @@ public sealed class QuotaTests : ClusterTest
         Assert.Equal(3, Quotas()[0].GetProperty("files").GetInt64());
         Assert.Equal(1001, Quotas()[1].GetProperty("files").GetInt64());
         Assert.DoesNotContain("lost", RelayLog);
+        Assert.DoesNotContain("conflict", RelayLog);
     }
 
     [Fact]

@@ -9,40 +9,6 @@ namespace BfsTests.Mounted;
 [Collection("Mounted")]
 public sealed class SharingTests : ClusterTest
 {
-    /// <summary>
-    /// The relay is suspended while a program writes, a few milliseconds after the last of it was acknowledged; the
-    /// other mount does not wait for it.
-    /// </summary>
-    [Fact]
-    public void Late_changes_of_a_mount_undo_no_write_of_another()
-    {
-        (string first, string second) = BorrowTwoDrives();
-        int relay = Relay();
-        string output = Cluster.Work(first, $$"""
-            for i in $(seq 100); do echo old > f$i; done
-            (for i in $(seq 100); do echo late > f$i; echo $i > {{Cluster.PathOf("last")}}; done) & writer=$!
-            until [ -s {{Cluster.PathOf("last")}} ]; do sleep 0.01; done
-            kill -STOP {{relay}}
-            trap 'kill -CONT {{relay}}' EXIT
-            disown $writer; kill -KILL $writer
-            under_way=$(($(cat {{Cluster.PathOf("last")}}) + 1))
-            for i in $(seq 100); do [ $i = $under_way ] || echo theirs > {{second}}/f$i; done
-            kill -CONT {{relay}}
-            for i in $(seq 100); do [ $i = $under_way ] || [ "$(cat f$i)$(cat {{second}}/f$i)" = theirstheirs ]; done
-            echo all there
-            """);
-        Assert.Equal("all there\n", output);
-        // The call waits for the results of all late changes.
-        Cluster.Work(first, "sync . || true");
-        bool hasLost = RelayLog
-            .Contains("change is lost", StringComparison.Ordinal);
-        Assert.Equal(hasLost, Cluster.Work(first, "LC_ALL=C mkdir probe 2>&1 || true")
-            .Contains("Read-only file system", StringComparison.Ordinal));
-        Bfs("resume", first);
-        Cluster.Work(first, "rm f1");
-        Assert.Equal(hasLost ? 1 : 0, Cluster.Bfs("unmount", first).ExitCode);
-    }
-
     [Fact]
     public void A_file_closed_on_one_mount_is_current_when_another_opens_it()
     {

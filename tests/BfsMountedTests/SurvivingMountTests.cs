@@ -3,9 +3,7 @@ using BfsCore;
 
 namespace BfsTests.Mounted;
 
-/// <summary>
-/// The power fails at all replicas, but not where the drive is mounted (docs/guide/using.md, "Errors").
-/// </summary>
+/// <summary>The power fails at all replicas, but not where the drive is mounted: programs only wait.</summary>
 [Collection("Operating")]
 public sealed class SurvivingMountTests : ClusterTest
 {
@@ -13,22 +11,27 @@ public sealed class SurvivingMountTests : ClusterTest
     private const int MaxFailures = 8;
 
     /// <summary>
-    /// Overwrites a byte without changing what the kernel knows of size and times, so that only an invalidation drops
-    /// its page. Prints what fsync says, and what is read afterwards.
+    /// Holds a lock, and moves a growing text from file to file without a sync, so that each step destroys the only
+    /// other copy. When told, it syncs and prints the number of steps.
     /// </summary>
     private const string Writer = """
-        import errno, os, sys, time
-        def fsync(fd):
-            try: os.fsync(fd); return "ok"
-            except OSError as e: return errno.errorcode[e.errno]
-        fd, untouched = (os.open(sys.argv[1] + name, os.O_CREAT | os.O_RDWR) for name in ("", "-untouched"))
-        os.write(fd, b"old"); os.fsync(fd); time.sleep(0.3); os.pread(fd, 3, 0)
-        os.pwrite(fd, b"new", 0); os.close(os.dup(fd)); time.sleep(0.1)
-        print("written", flush=True)
-        while not os.path.exists(sys.argv[2]): time.sleep(0.05)
-        print(fsync(untouched), fsync(fd), os.pread(fd, 3, 0).decode(), end=" ")
-        os.pwrite(fd, b"end", 3)
-        print(fsync(fd))
+        import fcntl, os, sys, time
+        os.mkdir(sys.argv[1]); os.chdir(sys.argv[1])
+        lock = os.open("lock", os.O_CREAT | os.O_RDWR)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        open("0", "x").close()
+        step = 0
+        while not os.path.exists(sys.argv[2]):
+            with open(f"{step}") as old, open(f"{step + 1}", "x") as new:
+                new.write(f"{old.read()}{step + 1}\n")
+            os.remove(f"{step}")
+            step += 1
+            if step == 30: print("writing", flush=True)
+            time.sleep(0.02)
+        os.write(lock, b"held")
+        os.fsync(lock)
+        print(step, flush=True)
+        time.sleep(900)
         """;
 
     private LoopDisks? _disks;
@@ -47,38 +50,57 @@ public sealed class SurvivingMountTests : ClusterTest
 
     [LoopDisksFact]
     [Trait("Category", "Long")]
-    public void Fsync_fails_if_a_write_was_undone_and_the_mount_goes_on()
+    public void A_power_failure_of_the_replicas_loses_no_change_and_no_lock()
     {
         Cluster.Init("--size", "256M");
         _disks = new LoopDisks(Cluster.PathOf("images"),
             [.. TestedCluster.All.Select(i => Cluster.Files.Replica(new ReplicaId(i)))], 600);
         StartServers();
-        string drive = Cluster.Mount();
+        string drive = Cluster.Mount(), steps = "";
         _relays = [.. Cluster.Processes().Except(_servers)];
-        for (int round = 0; round < MaxFailures; round++)
+        int round = 0;
+        while (!RelayLog.Contains("a power failure of the replicas undid", StringComparison.Ordinal))
         {
-            string file = $"file{round}", back = Cluster.PathOf($"back{round}");
-            _writer = Cluster.Launch("python3", "-c", Writer, Path.Combine(drive, file), back);
-            Assert.Equal("written", _writer.StandardOutput.ReadLine());
-            _disks.LosePower();
-            _servers.ForEach(ClusterFixture.Kill);
-            _disks.Restart();
-            ForgetBoot(TestedCluster.All);
-            StartServers();
-            File.WriteAllText(back, "");
-            bool hasEnded = _writer.WaitForExit(TimeSpan.FromMinutes(2));
-            Assert.True(hasEnded, "the mount does not go on");
-            string said = _writer.StandardOutput.ReadToEnd() + _writer.StandardError.ReadToEnd();
-            if (Cluster.Work(drive, $"cat {file}") == "oldend")
-            {
-                Assert.Equal("ok EIO old ok\n", said);
-                Assert.Contains($"/{file}: changes since the last sync may be lost",
-                    Cluster.Work(Cluster.Home, "cat client/relay*.log"));
-                return;
-            }
-            Assert.Matches("^ok (ok|EIO) new ok\n$", said);
+            round++;
+            Assert.True(round <= MaxFailures, "no power failure undid a change");
+            steps = WriteThroughFailure(Path.Combine(drive, $"round{round}"), Cluster.PathOf($"back{round}"));
         }
-        Assert.Fail("no power failure undid the write");
+
+        string second = Cluster.Mount("second");
+        _relays.Add(Relay(mount: 1));
+        Cluster.Work(Path.Combine(second, $"round{round}"), $"""
+            [ "$(ls | xargs) $(cat lock)" = "{steps} lock held" ]
+            seq {steps} | cmp - {steps}
+            if flock -n lock true; then exit 1; fi
+            """);
+        Assert.DoesNotContain("conflict", RelayLog);
+        Assert.DoesNotContain("lost", RelayLog);
+    }
+
+    /// <returns>The number of steps. The writer still holds its lock.</returns>
+    private string WriteThroughFailure(string directory, string back)
+    {
+        _writer?.Kill();
+        _writer?.Dispose();
+        _writer = Cluster.Launch("python3", "-c", Writer, directory, back);
+        Assert.Equal("writing", NextLine(_writer));
+        _disks!.LosePower();
+        _servers.ForEach(ClusterFixture.Kill);
+        _disks.Restart();
+        ForgetBoot(TestedCluster.All);
+        StartServers();
+        File.WriteAllText(back, "");
+        string steps = NextLine(_writer);
+        Cluster.Work(directory, $"seq {steps} | cmp - {steps}");
+        return steps;
+    }
+
+    private static string NextLine(Process writer)
+    {
+        Task<string?> line = writer.StandardOutput.ReadLineAsync();
+        bool hasCome = line.Wait(TimeSpan.FromMinutes(5));
+        Assert.True(hasCome, "the mount does not go on");
+        return line.Result ?? throw new InvalidOperationException(writer.StandardError.ReadToEnd());
     }
 
     private void StartServers()

@@ -60,26 +60,25 @@ public sealed class UpgradeTests : ClusterTest
             Cluster.AwaitCaughtUp();
             if (replica == 1)
             {
-                // Two of each, and mounts of both: all have the same state.
-                Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw");
-                Assert.Equal(version >= 8, GenerationsFollowClock(elsewhere));
+                // Two of each: all have the same state.
                 if (version >= 8)
                 {
                     // Without reservations, which two of the replicas do not know.
                     Bfs("cluster", "resize", "96M");
                 }
-                WriteLarge(elsewhere, atMegabytes: 3);
-                StartLargeWriter(elsewhere);
+                WriteLarge(drive, atMegabytes: 3);
                 if (version >= 8)
                 {
                     GoBackAndForth("0");
                 }
-                Cluster.PassCheckpoint(elsewhere);
+                Cluster.PassCheckpoint(drive);
             }
         }
         ClusterFixture.WaitFor(() => Version() == ProtocolVersion.Latest);
         Assert.All(Cluster.Replicas(),
             r => Assert.Equal(ProtocolVersion.Latest, r.GetProperty("speaksVersion").GetInt32()));
+        Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw");
+        StartLargeWriter(elsewhere);
         // Inodes that were reserved before keep their generations.
         ClusterFixture.WaitFor(() => GenerationsFollowClock(elsewhere));
         Bfs("cluster", "resize", "128M");
