@@ -86,8 +86,7 @@ full  delegations holds       FILES=1 EXPIRIES=0 FAILURES=1
 full  delegations holds       FILES=1 EXPIRIES=0 WRITES=3 REQUESTS=3
 full  delegations holds       FILES=2 EXPIRIES=0
 full  delegations holds       FILES=2 EXPIRIES=0 WRITES=3 HOLDERS=1
-full  delegations prefix      FILES=2 EXPIRIES=0 WRITES=3 HOLDERS=1 VARIANT=LATE_GOES_ON
-full  delegations prefix      FILES=1 EXPIRIES=0 WRITES=3 HOLDERS=1 VARIANT=STOP_EXPIRES
+full  delegations holds       FILES=2 EXPIRIES=0 HOLDERS=1 FAILURES=1
 quick delegations current     FILES=1 EXPIRIES=0 VARIANT=GRANT_KEEPS_CACHES
 small delegations current     FILES=1 VARIANT=REPLY_BEFORE_ACK
 small delegations current     FILES=1 VARIANT=RETURN_BEFORE_FLUSH
@@ -95,10 +94,11 @@ small delegations current     FILES=1 VARIANT=PREDICT_IN_RETURN
 small delegations current     FILES=1 VARIANT=RECALL_NOT_SIGNALLED
 small delegations current     FILES=1 VARIANT=PREDICT_WITHOUT_LEASE
 small delegations not_undone  FILES=1 VARIANT=LATE_UNCONDITIONAL
-small delegations not_lost    FILES=1 WRITES=3 VARIANT=BASE_OF_FIRST_GRANT
+small delegations contested   FILES=1 WRITES=3 VARIANT=BASE_OF_FIRST_GRANT
 small delegations not_undone  FILES=1 VARIANT=EXTEND_BEGINS
-small delegations not_lost    FILES=1 VARIANT=LATE_IGNORES_HOLDERS
-small delegations not_undone  FILES=1 EXPIRIES=0 FAILURES=1 VARIANT=TURN_SUFFICES
+small delegations contested   FILES=1 VARIANT=LATE_IGNORES_HOLDERS
+small delegations current     FILES=1 EXPIRIES=0 FAILURES=1 VARIANT=FORGETS_AT_REPLY
+small delegations current     FILES=1 EXPIRIES=0 FAILURES=1 VARIANT=UNCOUNTED
 small waivers    holds        TICKS=5
 full  waivers    holds        TICKS=6
 small waivers    current      TICKS=5 VARIANT=ENDS_WHEN_UNLISTED
