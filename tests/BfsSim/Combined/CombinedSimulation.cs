@@ -145,7 +145,7 @@ internal sealed class CombinedSimulation : ISimulation
         {
             new EncryptionNemesis(_world, _nemesis, _keys, SimRandom.For(_seed, EncryptionStream)).Begin();
         }
-        _world.SlowLinks?.Schedule(_random.Fork());
+        _world.SlowLinks?.Schedule(_world, _random.Fork());
         _world.Run(_world.Options.HealMicros);
         _nemesis.End();
         long healed = _world.Events.NowMicros;

@@ -10,7 +10,9 @@ namespace BfsSim.Combined;
 /// A model of the channels on limited links. Each node has an uplink and a downlink, which carry large messages one
 /// after the other, and let small ones overtake. A lying replica reports whatever delays others most.
 /// </summary>
-internal sealed class SlowLinks(World world) : ILinkModel
+/// <param name="lies">Whether a replica does.</param>
+internal sealed class SlowLinks(int nodes, int replicas, EventQueue events, Tally tally, Func<int, bool> lies)
+    : ILinkModel
 {
     public const string QueuedName = "slow links: messages queued";
 
@@ -22,28 +24,37 @@ internal sealed class SlowLinks(World world) : ILinkModel
 
     private const int FastMegabits = 1_000;
 
-    private readonly Link[] _up = [.. Enumerable.Range(0, world.Network.Nodes).Select(_ => new Link())];
-    private readonly Link[] _down = [.. Enumerable.Range(0, world.Network.Nodes).Select(_ => new Link())];
+    private readonly Link[] _up = [.. Enumerable.Range(0, nodes).Select(_ => new Link())];
+    private readonly Link[] _down = [.. Enumerable.Range(0, nodes).Select(_ => new Link())];
     private readonly Dictionary<(int From, int To), Path> _paths = [];
 
-    private long Now => world.Events.NowMicros;
+    private long Now => events.NowMicros;
 
     /// <summary>Limits the links of random nodes at random times, until the faults end.</summary>
-    public void Schedule(SimRandom random)
+    public void Schedule(World world, SimRandom random)
     {
         for (int times = random.Between(2, 5); times > 0; times--)
         {
-            ulong nodes = random.Choose(ulong.MaxValue, (1UL << world.Config.N) - 1, random.NextUInt64(),
+            ulong limited = random.Choose(ulong.MaxValue, (1UL << replicas) - 1, random.NextUInt64(),
                 1UL << random.Below(_up.Length));
             Link[] links = [.. random.Choose(_up, _down, [.. _up, .. _down])
-                .Where((_, i) => (nodes >> (i % _up.Length) & 1) != 0)];
+                .Where((_, i) => (limited >> (i % _up.Length) & 1) != 0)];
             int megabits = random.Choose(1, 1, 5, 50);
             long begin = random.Below(world.Options.HealMicros * 4 / 5);
             world.Events.After(begin, () => Limit(links, world.Network.Healed ? FastMegabits : megabits));
             world.Events.After(Math.Min(begin + random.Below(world.Options.HealMicros), world.Options.HealMicros),
                 () => Limit(links, FastMegabits));
         }
+
+        void Limit(Link[] links, int megabits)
+        {
+            world.Note($"{links.Length} links have {megabits} Mbit/s");
+            Array.ForEach(links, link => link.Megabits = megabits);
+        }
     }
+
+    /// <summary>Limits both directions of one node.</summary>
+    public void LimitNode(int node, int megabits) => _up[node].Megabits = _down[node].Megabits = megabits;
 
     public long? Transmit(int from, int to, byte[] message)
     {
@@ -51,11 +62,11 @@ internal sealed class SlowLinks(World world) : ILinkModel
         MessageTag tag = FaultyReplica.TagOf(message);
         bool isLarge = message.Length > Bundle.MaxMessageBytes;
         long backlog = Math.Max(_up[from].BusyUntilMicros, _down[to].BusyUntilMicros) - Now;
-        if (backlog > MaxBacklogMicros || (isLarge && from < world.Config.N && IsQueueing(from, to)
+        if (backlog > MaxBacklogMicros || (isLarge && from < replicas && IsQueueing(from, to)
             && RepairFilter.Covers(tag)
             && !path.Repairs.Admits(OutgoingPackets.NameOfLarge(message, tag), QueueMicros, Now)))
         {
-            world.Tally.Add("slow links: messages dropped or held back");
+            tally.Add("slow links: messages dropped or held back");
             return null;
         }
         long delay = Math.Max(_up[from].Send(message.Length, Now), _down[to].Send(message.Length, Now));
@@ -73,7 +84,7 @@ internal sealed class SlowLinks(World world) : ILinkModel
             path.RequestsUntilMicros = Math.Max(path.RequestsUntilMicros, Now + delay);
             path.DeliveredMicros[Request.SlotOf(message)] = Now + delay;
         }
-        world.Tally.Add(QueuedName, delay >= QueueMicros ? 1 : 0);
+        tally.Add(QueuedName, delay >= QueueMicros ? 1 : 0);
         return delay;
     }
 
@@ -83,7 +94,7 @@ internal sealed class SlowLinks(World world) : ILinkModel
         {
             return default;
         }
-        if (world.Machines[replica].Has(Flaws.Lies))
+        if (lies(replica))
         {
             return new LinkState(BacklogBytes: 100_000, HasRequests: true, IsQueueing: true, IsReceiving: true,
                 TransferMicros: 20_000_000);
@@ -96,18 +107,12 @@ internal sealed class SlowLinks(World world) : ILinkModel
 
     public long MicrosSinceDelivery(int client, int replica, int slot)
     {
-        if (world.Machines[replica].Has(Flaws.Lies))
+        if (lies(replica))
         {
             return 0;
         }
         bool delivered = PathOf(client, replica).DeliveredMicros.TryGetValue(slot, out long micros);
         return delivered ? Math.Max(0, Now - micros) : long.MaxValue;
-    }
-
-    private void Limit(Link[] links, int megabits)
-    {
-        world.Note($"{links.Length} links have {megabits} Mbit/s");
-        Array.ForEach(links, link => link.Megabits = megabits);
     }
 
     private int MegabitsOf(int from, int to) => Math.Min(_up[from].Megabits, _down[to].Megabits);

@@ -84,7 +84,9 @@ internal sealed class World : IDisposable
         {
             Said = _claims.Said,
         };
-        Network.Links = SlowLinks = slowLinks ? new SlowLinks(this) : null;
+        Network.Links = SlowLinks = slowLinks
+            ? new SlowLinks(Network.Nodes, Config.N, Events, Tally, replica => Machines[replica].Has(Flaws.Lies))
+            : null;
         (_services, _files) = (new LedgerService[options.Replicas], new FileService[options.Replicas]);
         Promises = new PromiseChecker(Ledger, options.Files);
         Executions = new ExecutionChecker(Config, Machines);

@@ -52,9 +52,27 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             await CallAsync("read", "all", () => _calls.ReadAsync(Thread, file, 0, FuseConstants.MaxTransferBytes));
         if (!data.Failed)
         {
-            File.CheckAppended(new FileRead(opening, null, began, "read"),
-                [.. Enumerable.Range(0, data.Value.Length / _scenario.RecordBytes)
-                    .Select(i => ValueAt(data.Value, i * _scenario.RecordBytes, _scenario.RecordBytes))]);
+            File.CheckAppended(new FileRead(opening, null, began, "read"), AppendsIn(data.Value));
+        }
+    }
+
+    /// <summary>Reads this descriptor's file, which is a conflict file of the one that it is said to be.</summary>
+    public async Task CheckConflictFileAsync(ConflictFile copy)
+    {
+        bool isLog = File.Discipline == Discipline.Appends;
+        int count = isLog ? FuseConstants.MaxTransferBytes : FileHistory.Records * _scenario.StrideBytes;
+        Outcome<byte[]> data = await _calls.ReadAsync(Thread, file, isLog ? 0 : OffsetOf(0), count);
+        SimulationException.Require(!data.Failed, $"{copy.Path} cannot be read: {data.Error}");
+        if (isLog)
+        {
+            File.CheckConflictFile(copy, 0, AppendsIn(data.Value));
+        }
+        for (int record = 0; record < FileHistory.Records && !isLog; record++)
+        {
+            foreach (long value in ValuesOf(record, data.Value, OffsetOf(record) - OffsetOf(0)))
+            {
+                File.CheckConflictFile(copy, record, [value]);
+            }
         }
     }
 
@@ -177,9 +195,15 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         return record;
     }
 
+    private List<long> AppendsIn(byte[] data) => [.. Enumerable.Range(0, data.Length / _scenario.RecordBytes)
+        .Select(i => ValueAt(data, i * _scenario.RecordBytes, _scenario.RecordBytes))];
+
+    private void CheckRecord(FileRead read, int record, byte[] data, long offset) =>
+        ValuesOf(record, data, offset).ForEach(value => File.CheckRead(read, record, value));
+
     /// <summary>A write to an encrypted file is atomic only within a block, so each part is checked alone.</summary>
     /// <param name="offset">Of the record in the data.</param>
-    private void CheckRecord(FileRead read, int record, byte[] data, long offset)
+    private List<long> ValuesOf(int record, byte[] data, long offset)
     {
         List<long> values = [];
         for (int at = 0, bytes; at < _scenario.RecordBytes; at += bytes)
@@ -188,10 +212,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             bytes = _scenario.IsEncrypted ? Math.Min(toBorder, _scenario.RecordBytes - at) : _scenario.RecordBytes;
             values.Add(ValueAt(data, offset + at, bytes));
         }
-        foreach (long value in values.Distinct())
-        {
-            File.CheckRead(read, record, value);
-        }
+        return [.. values.Distinct()];
     }
 
     private long ValueAt(byte[] data, long offset, int bytes)
@@ -227,15 +248,9 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             return call();
         });
         writes.ForEach(write => write.EndedMicros = status == Errno.Ok ? process.Tree.NowMicros : long.MaxValue);
-        if (status == Errno.EROFS)
+        if (name == "store")
         {
-            process.Tree.Tally.Add("writes refused after a loss");
-            // The kernel has copied the data into its page, which a store through a map may dirty again.
-            writes.ForEach(write => write.IsRefused = _scenario.MapsPerMille == 0 || !File.IsLocked);
-        }
-        if (name == "store" && writes is [var store] && process.Mount.WasStoppedSince(store.BeganMicros))
-        {
-            store.MayBeCancelled = true;
+            writes.ForEach(File.NoteStore);
         }
         if (file.WasWriteOvertaken)
         {
@@ -254,7 +269,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         Func<Task<Outcome<T>>> call, Errno expected = Errno.Ok)
     {
         long began = 0;
-        Outcome<T> outcome = await process.TryAsync(name, $"{File} {arguments}", now =>
+        Outcome<T> outcome = await process.CallAsync(name, $"{File} {arguments}", now =>
         {
             began = now;
             return call();
@@ -262,9 +277,6 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         SimulationException.Require(outcome.Error switch
         {
             Errno.Ok or FileCalls.BehindEnd => true,
-            Errno.EIO when name is "close" or "fsync" && File.MayReportLoss(opening.Mount) => true,
-            Errno.EROFS => name is "write" or "ftruncate" && process.Mount.WasStoppedSince(began),
-            Errno.EIO when name is "write" or "ftruncate" && process.Mount.HasStoppedSince(began) => true,
             Errno.EIO or Errno.ESTALE => opening.MayFail,
             Errno.EINTR => Thread.IsKilled || (expected == Errno.EINTR && Thread.HasSignal),
             var other => other == expected,

@@ -2,6 +2,7 @@ using System.Runtime.ExceptionServices;
 using BfsClient;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Replication;
@@ -9,6 +10,7 @@ using BfsReplica.Snfsd;
 using BfsSim.Mounts.Kernel;
 using BfsSim.Network;
 using BfsSim.Nodes;
+using BfsSim.Storage;
 
 namespace BfsSim.Mounts;
 
@@ -18,6 +20,7 @@ internal sealed class MountCluster : IDisposable
     private readonly EventQueue _events;
     private readonly SimRandom _random;
     private readonly TraceHash _hash = new();
+    private readonly Func<int, MountClient, MountNode> _newMount;
     private ExceptionDispatchInfo? _failure;
 
     /// <param name="stallsPerMille">How often a thread of a mount's machine waits for milliseconds.</param>
@@ -41,8 +44,11 @@ internal sealed class MountCluster : IDisposable
         // The other profiles check the replicas' agreement.
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
             options, Network, NewKeys, () => new FileService(config), observer: null))];
-        Mounts = [.. mounts.Select((mount, i) => new MountNode(i, mount, config, Network, NewKeys(), events,
-            new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new(), hasKeys))];
+        MountOptions[] each = [.. mounts];
+        _newMount = (i, client) => new MountNode(i, each[i], config, Network, client, events,
+            new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new());
+        Mounts = [.. each.Select((_, i) =>
+            _newMount(i, new MountClient(NewKeys(), hasKeys ? RecoveryKey.Generate(random).CreatePair() : null)))];
 
         IKeyExchange NewKeys() => new SimKeyExchange(config.N, secret);
     }
@@ -66,7 +72,6 @@ internal sealed class MountCluster : IDisposable
         Array.ForEach(Replicas, replica => replica.Start());
         Task run = RunAsync(work);
         Scheduler.Spawn(run);
-        SimNode[] nodes = [.. Replicas, .. Mounts];
         while (!run.IsCompleted && _failure is null && _events.TryNext(long.MaxValue, out SimEvent next))
         {
             _hash.Add(_events.NowMicros);
@@ -77,10 +82,34 @@ internal sealed class MountCluster : IDisposable
             else if (Network.Arrives(next.From, next.To))
             {
                 _hash.Add(next.Message);
-                nodes[next.To].Deliver(next.From, next.Message!);
+                SimNode to = next.To < Replicas.Length ? Replicas[next.To] : Mounts[next.To - Replicas.Length];
+                to.Deliver(next.From, next.Message!);
             }
         }
         _failure?.Throw();
+    }
+
+    /// <summary>Puts a new process and kernel in the place of a mount that has ended, and mounts the drive.</summary>
+    public async Task MountAgainAsync(MountNode ended)
+    {
+        MountNode mount = Mounts[ended.Index] = _newMount(ended.Index, ended.Client);
+        mount.Succeed(ended);
+        await mount.MountAsync();
+    }
+
+    /// <summary>All replicas lose power at once, and start again within two seconds.</summary>
+    public async Task FailPowerAsync(SimRandom random)
+    {
+        foreach (ReplicaNode replica in Replicas)
+        {
+            replica.Crash();
+            replica.Disk.FailPower(random.Choose(PowerLoss.Some, PowerLoss.All, PowerLoss.All, PowerLoss.All));
+        }
+        foreach (ReplicaNode replica in Replicas)
+        {
+            await Scheduler.SleepAsync(random.Below(2_000_000 / Replicas.Length));
+            replica.Restart();
+        }
     }
 
     /// <summary>As "bfs client evict" does: repeats the signed change until a quorum has it in force.</summary>

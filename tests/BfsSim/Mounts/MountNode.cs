@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Text;
 using BfsClient;
 using BfsClient.Fuse;
@@ -6,10 +5,9 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Crypto;
-using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting.Chunks;
 using BfsSim.Mounts.Checks;
@@ -31,38 +29,38 @@ internal sealed class MountNode : SimNode
     private readonly MountStack _stack;
     private readonly FuseSession _session;
     private long _timersAdded;
-    private long _lastRequestMicros;
-    private long _lastNamingMicros;
-    private long _stoppedMicros = long.MinValue;
+    private long _suspendedMicros;
     private long _resumedMicros = long.MinValue;
     private bool _isSuspended;
     private Action<string>? _trace;
 
-    public MountNode(int index, MountOptions options, ClusterConfig config, VirtualNetwork network, IKeyExchange keys,
-        EventQueue events, KernelModel kernel, SimRandom random, CacheLimits caches, bool hasKey = false)
+    public MountNode(int index, MountOptions options, ClusterConfig config, VirtualNetwork network, MountClient client,
+        EventQueue events, KernelModel kernel, SimRandom random, CacheLimits caches)
         : base(config.N + index, events, random, clockSkewMillis: 0)
     {
         (Index, Options, Kernel, _events) = (index, options, kernel, events);
+        Client = client;
         _port = new NodePort(network, this, config.N);
-        Invoker = new SimInvoker(handler =>
-            new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
+        Invoker = new SimInvoker(handler => new BftClient(config.Clients[index].Id, config, _port, random.Fork(),
+            client.SessionKeys, handler), NowMicros, After);
         _chunks = config.Data == DataLayout.Pages ? null : NewChunkClient(config, random.Fork());
         MountStackOptions files = MountStackOptions.For(options, new Caller(0, 0), Invoker) with
         {
             Host = $"host{index}",
             MaxInodes = caches.Inodes,
             Chunks = _chunks,
-            HasVersion8 = () => !Invoker.IsOfEarlierRelease && Invoker.Client.HasVersion8,
+            HasVersion8 = () => Invoker.Client.HasVersion8,
+            ChangeStore = client,
+            Key = client.Key is { } key ? new(key.PublicKey, key) : null,
+            Entropy = random.Fork(),
         };
-        if (hasKey)
-        {
-            KeySigner key = RecoveryKey.Generate(random).CreatePair();
-            files = files with { Key = new(key.PublicKey, key), Entropy = random.Fork() };
-            PublicKey = key.PublicKey;
-        }
         _stack = new MountStack(Invoker, files, NowMicros, After, Log);
-        EventPump.Drain(_stack.Conflicts, _ => LostMutations++);
-        Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
+        EventPump.Drain(_stack.Conflicts, conflict =>
+        {
+            Tally.Add($"conflicts: {conflict.Resolution} {conflict.Op}");
+            Conflicts.Add(conflict);
+            Reported?.Invoke(conflict);
+        });
         FuseSessionOptions session = new()
         {
             AttributeMicros = options.AttributeMillis * 1000,
@@ -83,7 +81,7 @@ internal sealed class MountNode : SimNode
 
     public int Index { get; }
 
-    public byte[] PublicKey { get; } = [];
+    public MountClient Client { get; }
 
     public string Name => $"mount {Index}";
 
@@ -95,16 +93,24 @@ internal sealed class MountNode : SimNode
 
     public Absences Absences { get; } = new();
 
-    /// <summary>Changes that it has answered itself are all at the replicas.</summary>
-    public bool IsDrained => !Invoker.MayHaveDelegation
-        || (Invoker.Outstanding == 0 && NowMicros() - _lastRequestMicros > 150_000
-            && (_chunks is null || _stack.DirtyBytes == 0));
+    public Tally Tally { get; } = new();
 
-    /// <summary>When a request last found it drained, by the simulation's clock.</summary>
-    public long DrainedMicros { get; private set; }
+    /// <summary>The replicas have executed all changes that it has queued.</summary>
+    public bool IsFlushed => _stack.Ordered.IsFlushed;
 
-    /// <summary>It has no unsent changes but those of files' content.</summary>
-    public bool AreNamesDrained => IsDrained || _lastNamingMicros < DrainedMicros;
+    /// <summary>These are durable too, and it has no buffered writes.</summary>
+    public bool IsClean => _stack.Syncer.IsClean && !HasBufferedWrites;
+
+    public bool HasBufferedWrites => _stack.DirtyBytes > 0;
+
+    /// <summary>A power failure now could undo changes that the replicas have confirmed to it.</summary>
+    public bool HasVolatileChanges => IsFlushed && !_stack.Syncer.IsClean;
+
+    /// <summary>All that it has reported.</summary>
+    public List<Conflict> Conflicts { get; } = [];
+
+    /// <summary>Told of each conflict.</summary>
+    public Action<Conflict>? Reported { get; set; }
 
     /// <summary>Files and requests that the relay still has.</summary>
     public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _stack.OpenInodes;
@@ -114,25 +120,29 @@ internal sealed class MountNode : SimNode
 
     public long Mispredicted => _stack.Mutator.Mispredicted;
 
-    public long LostMutations { get; private set; }
-
-    /// <summary>Called when a lost change makes it read-only.</summary>
-    public Action? Stopped { get; set; }
-
-    /// <summary>While it is false, nobody resumes the mount.</summary>
-    public bool IsAttended { get; set; } = true;
-
-    /// <summary>Whether a lost change has kept it read-only at some time since then.</summary>
-    public bool WasStoppedSince(long micros) => _resumedMicros >= micros;
-
-    /// <summary>Whether it has become read-only since then.</summary>
-    public bool HasStoppedSince(long micros) => _stoppedMicros >= micros;
-
     public void TraceTo(Action<string> trace)
     {
-        _trace = line => trace($"{Name} {line}");
-        Kernel.Connection.Trace = line => _trace($"kernel {line}");
-        Invoker.Trace = line => _trace($"relay {line}");
+        _trace = trace;
+        Kernel.Connection.Trace = line => trace($"{Name} kernel {line}");
+        Invoker.Trace = line => trace($"{Name} relay {line}");
+    }
+
+    /// <summary>Takes over the trace and the counts of the client's previous mount.</summary>
+    public void Succeed(MountNode ended)
+    {
+        if (ended._trace is { } trace)
+        {
+            TraceTo(trace);
+        }
+        Tally.Add(ended.Summarise());
+        Conflicts.AddRange(ended.Conflicts);
+    }
+
+    public Tally Summarise()
+    {
+        Tally all = new();
+        Array.ForEach([Tally, Kernel.Connection.Tally, Invoker.Tally], all.Add);
+        return all;
     }
 
     public async Task MountAsync()
@@ -164,38 +174,58 @@ internal sealed class MountNode : SimNode
     {
         Credentials root = new(0, 0, []);
         await EnterLoopAsync();
-        Errno status = await _stack.Files.Keyrings.EnableAsync(root, FileHandle.Root, PublicKey, call: null);
+        Errno status = await _stack.Files.Keyrings.EnableAsync(root, FileHandle.Root, Client.Key!.PublicKey,
+            call: null);
         foreach (MountNode other in others.TakeWhile(_ => status == Errno.Ok))
         {
-            status = await _stack.Files.Keyrings.GrantAsync(root, FileHandle.Root, other.PublicKey, call: null);
+            status = await _stack.Files.Keyrings.GrantAsync(root, FileHandle.Root, other.Client.Key!.PublicKey,
+                call: null);
         }
         await Kernel.Scheduler.SleepAsync(1);
         SimulationException.Require(status == Errno.Ok, $"{Name} cannot encrypt the drive: {status}");
     }
 
-    /// <summary>From now on the replicas may undo its operations.</summary>
-    public void ExpectPowerFailure() => Invoker.Client.OperationsLost = Invoker.ReportRollback;
-
-    /// <summary>As "bfs resume" does.</summary>
-    public async Task AcceptLossesAsync()
+    /// <summary>As the relay ends: it waits for the replicas for a while, and saves what they lack.</summary>
+    public async Task UnmountAsync(long patienceMicros)
     {
+        SimulationException.Require(!HasBufferedWrites, $"{Name} has buffered writes of closed files");
         await EnterLoopAsync();
-        await Kernel.Scheduler.SleepAsync(1);
+        Task closing = CloseAsync();
+        long end = _events.NowMicros + patienceMicros;
+        do
+        {
+            await Kernel.Scheduler.SleepAsync(1_000);
+        }
+        while (!closing.IsCompleted && _events.NowMicros < end);
+        Tally.Add("changes saved at an unmount", _stack.SaveUndelivered());
+        Crash();
+
+        async Task CloseAsync()
+        {
+            await _stack.CloseAsync();
+            _ = await _stack.Files.WriteBackAsync();
+        }
     }
 
     /// <summary>Programs, kernel and relay stand still. The relay's clock goes on, as CLOCK_BOOTTIME does.</summary>
     public void Suspend()
     {
         _isSuspended = true;
+        _suspendedMicros = _events.NowMicros;
         Kernel.Scheduler.Suspend();
     }
 
     public void Resume()
     {
         _isSuspended = false;
+        _resumedMicros = _events.NowMicros;
         Kernel.Scheduler.Resume();
         WakeUpSoon();
     }
+
+    /// <summary>The kernel's clock stands still in a suspension, so a span that ends now may begin earlier.</summary>
+    public long ByKernelClock(long sinceMicros) =>
+        sinceMicros > _resumedMicros ? sinceMicros : sinceMicros - (_resumedMicros - _suspendedMicros);
 
     protected override void Step(byte[] message, SourceAddress source)
     {
@@ -219,17 +249,6 @@ internal sealed class MountNode : SimNode
         Invoker.Client.Tick(now);
         while (Kernel.Connection.Read() is { } request)
         {
-            if (IsDrained)
-            {
-                DrainedMicros = _events.NowMicros;
-            }
-            _lastRequestMicros = now.MonotonicMicros;
-            if (MemoryMarshal.Read<FuseInHeader>(request).Opcode is FuseOpcode.Create or FuseOpcode.Mkdir
-                or FuseOpcode.Symlink or FuseOpcode.Link or FuseOpcode.Rename or FuseOpcode.Rename2
-                or FuseOpcode.Unlink or FuseOpcode.Rmdir)
-            {
-                _lastNamingMicros = _events.NowMicros;
-            }
             _session.Receive(request);
         }
         while (_timers.TryPeek(out _, out var due) && due.Micros <= now.MonotonicMicros)
@@ -287,15 +306,10 @@ internal sealed class MountNode : SimNode
     /// <summary>The relay survives its own exceptions, and only logs them.</summary>
     private void Log(string line)
     {
-        _trace?.Invoke($"relay logs: {line}");
-        if (line.Contains("is read-only now", StringComparison.Ordinal))
+        _trace?.Invoke($"{Name} relay logs: {line}");
+        if (line.StartsWith("a power failure", StringComparison.Ordinal))
         {
-            _stoppedMicros = _events.NowMicros;
-            Stopped?.Invoke();
-        }
-        if (line.Contains("has resumed", StringComparison.Ordinal))
-        {
-            _resumedMicros = _events.NowMicros;
+            Tally.Add("replays after a power failure");
         }
         if (line.StartsWith("internal error", StringComparison.Ordinal))
         {

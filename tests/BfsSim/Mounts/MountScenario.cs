@@ -37,8 +37,14 @@ internal enum Episode
     /// <summary>The programs of the other mounts exit, and one keeps the delegation for over a minute.</summary>
     LongDelegation,
 
-    /// <summary>A mount is suspended while it holds the delegation, with or without unsent writes.</summary>
+    /// <summary>A mount is away for long while it holds the delegation, with or without unsent writes.</summary>
     StalledDelegation,
+
+    /// <summary>A mount is away for seconds while it holds the delegation, with any unsent changes.</summary>
+    InterruptedDelegation,
+
+    /// <summary>All replicas lose power while a mount works under the delegation.</summary>
+    PowerFailure,
 }
 
 /// <summary>
@@ -64,6 +70,9 @@ internal sealed record MountScenario
 
     /// <summary>And again. In every other such range the drive is encrypted.</summary>
     private const long FirstEncryptedSeed = 2 * FirstChunkSeed;
+
+    /// <summary>A sync then takes 250 ms on average.</summary>
+    public const long SlowSyncMicros = 500_000;
 
     private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
         Step.SwapLinkedDirectory, Step.ExchangeDirectory];
@@ -118,14 +127,11 @@ internal sealed record MountScenario
     /// <summary>The pause after a step that was skipped. Without one, skipping may use up a phase at once.</summary>
     public int BackoffMicros { get; init; }
 
-    /// <summary>Names stop changing before a mount stalls, so that it can stall with unsent writes.</summary>
-    public bool FreezesNames { get; init; }
-
     /// <summary>The whole drive is delegated with over 32 MB free, and n partial delegations with 32 (n + 1).</summary>
     public long DriveMegabytes { get; init; } = 48;
 
-    /// <summary>This mount knows no partial delegations.</summary>
-    public int? EarlierMount { get; init; }
+    /// <summary>The rate of each mount's link; 0 for a fast one. Empty if links have no rates.</summary>
+    public int[] LinkMegabits { get; init; } = [];
 
     /// <summary>If not 0, each mount has a directory, and this many of its programs' steps stay in it.</summary>
     public int AtHomePerMille { get; init; }
@@ -178,6 +184,10 @@ internal sealed record MountScenario
         MountScenario scenario = (seed % 10) switch
         {
             0 or 5 => Draw(random).WithEpisodes(random),
+            3 => Draw(random).WithEpisodes(random) with
+            {
+                Episodes = [Episode.PowerFailure, random.Choose(Episode.PowerFailure, Episode.InterruptedDelegation)],
+            },
             1 => Draw(random).WithStalls(random),
             2 => Draw(random).WithOneMount(random),
             9 => Draw(random).WithDropouts(random),
@@ -190,8 +200,16 @@ internal sealed record MountScenario
                 Cluster = scenario.Cluster with { ShortestDelayMicros = random.Choose(2_000, 5_000, 12_000) },
             };
         }
-        return (seed / 10 % 2 == 1 || seed >= FirstOnlyPartialSeed) && scenario.Mounts.Count > 1
-            ? scenario.WithPartialDelegations(random) : scenario;
+        if ((seed / 10 % 2 == 1 || seed >= FirstOnlyPartialSeed) && scenario.Mounts.Count > 1)
+        {
+            scenario = scenario.WithPartialDelegations(random);
+        }
+        return random.Below(8) switch
+        {
+            0 or 1 => scenario.WithSlowLinks(random),
+            2 => scenario with { Cluster = scenario.Cluster with { SlowestDiskMicros = SlowSyncMicros } },
+            _ => scenario,
+        };
     }
 
     /// <summary>A mount's own directory.</summary>
@@ -209,7 +227,8 @@ internal sealed record MountScenario
         + (Data == DataLayout.Pages ? "" : $"; data {Data}, chunked files {ChunkedFilesPerMille} and large writes "
             + $"{LargeWritesPerMille} per mille")
         + (IsEncrypted ? "; encrypted" : "")
-        + (EarlierMount is { } earlier ? $", mount {earlier} of an earlier release" : "")
+        + (LinkMegabits.Length == 0 ? "" : $"; links of {string.Join(' ', LinkMegabits)} Mbit/s")
+        + $"; syncs of up to {Cluster.SlowestDiskMicros} us"
         + (Episodes.Length == 0 ? "" : $"; episodes {string.Join(' ', Episodes)}, sendfile {SendfilesPerMille} per "
             + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads, races with {RacedChange}" : "")}");
 
@@ -273,11 +292,15 @@ internal sealed record MountScenario
         return this with
         {
             DriveMegabytes = random.Choose(112, 256, 256, 256),
-            EarlierMount = random.PerMille(150) ? random.Below(Mounts.Count) : null,
             AtHomePerMille = atHome,
             Names = [.. Names, .. inHomes],
         };
     }
+
+    private MountScenario WithSlowLinks(SimRandom random) => this with
+    {
+        LinkMegabits = [.. Mounts.Select((_, i) => i == 0 ? random.Choose(1, 1, 3, 16) : random.Choose(0, 0, 1, 16))],
+    };
 
     private MountScenario WithSnapshots(SimRandom random) => this with
     {
@@ -305,18 +328,17 @@ internal sealed record MountScenario
         BackoffMicros = 1_000,
     };
 
-    /// <summary>Mounts stall while they write under locks, also to files that they have just made.</summary>
+    /// <summary>Mounts stall while they write, mostly under locks, also to files that they have just made.</summary>
     private MountScenario WithStalls(SimRandom random) => this with
     {
         Episodes = [Episode.StalledDelegation],
-        // After a revocation there is no delegation for ten minutes.
+        // After a revocation there is no delegation for a while.
         Phases = 1,
-        ReadingMount = Mounts.Count - 1,
+        ReadingMount = random.PerMille(500) ? Mounts.Count - 1 : null,
         Steps = [.. Steps.Select<Step[], Step[]>((_, i) => i == Mounts.Count - 1 ? [Step.Visit, Step.Lock]
-            : [Step.Replace, .. Enumerable.Repeat(Step.Write, random.Choose(2, 6))])],
-        Disciplines = [random.Choose(Discipline.Flock, Discipline.RecordLocks)],
+            : [Step.Replace, Step.Visit, .. Enumerable.Repeat(Step.Write, random.Choose(2, 6))])],
+        Disciplines = [random.Choose(Discipline.Flock, Discipline.RecordLocks, Discipline.Unlocked)],
         BackoffMicros = 20_000,
-        FreezesNames = true,
     };
 
     /// <summary>A dropout stops each process in one call only, so it takes many to stop one at every point.</summary>

@@ -1,4 +1,6 @@
+using BfsClient.Mount.WriteBack;
 using BfsCore;
+using BfsSim.Combined;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 
@@ -15,8 +17,6 @@ internal sealed class MountSimulation : ISimulation
 
     /// <summary>A run in which no system call returns for this long hangs: no fault or pause lasts as long.</summary>
     private const long PatienceMicros = 600 * Second;
-
-    private const int StepsAfterLoss = 12;
 
     private readonly long _seed;
     private readonly EventQueue _events = new();
@@ -48,12 +48,19 @@ internal sealed class MountSimulation : ISimulation
         (_scheduler, _mounts) = (_cluster.Scheduler, _cluster.Mounts);
         foreach (MountNode mount in _mounts)
         {
-            mount.Stopped = () => _scheduler.Spawn(AttendAsync(mount));
+            mount.Reported = conflict => _scheduler.Spawn(NoteConflictAsync(mount, conflict));
         }
-        if (scenario.EarlierMount is { } earlier)
+        if (scenario.LinkMegabits.Length > 0)
         {
-            _mounts[earlier].Invoker.IsOfEarlierRelease = true;
+            SlowLinks links = new(_cluster.Network.Nodes, _cluster.Replicas.Length, _events, _tree.Tally, _ => false);
+            foreach (MountNode mount in _mounts.Where(mount => scenario.LinkMegabits[mount.Index] > 0))
+            {
+                links.LimitNode(mount.Address, scenario.LinkMegabits[mount.Index]);
+            }
+            _cluster.Network.Links = links;
         }
+        _tree.Tally.Add("runs with slow syncs",
+            scenario.Cluster.SlowestDiskMicros == MountScenario.SlowSyncMicros ? 1 : 0);
     }
 
     public string Description => _tree.Scenario.ToString();
@@ -87,7 +94,7 @@ internal sealed class MountSimulation : ISimulation
         await NewProgram(_mounts[0]).SetUpAsync();
         // The delegation is granted again ten seconds after a recall.
         await _scheduler.SleepAsync(_random.Choose(0, 6, 6) * Second);
-        Phases phases = new(_mounts, _tree, _cluster.Network, _scheduler, _random.Fork(), mount =>
+        Phases phases = new(_cluster, _tree, _random.Fork(), mount =>
             _programs.Exists(p => p.Process.Mount == mount && p.Process.Descriptors.Exists(f => f.Held is not null)));
         List<Task> running = [.. _mounts.SelectMany(mount => Enumerable.Range(0, _tree.Scenario.Processes)
             .Select(_ => RunProgramsAsync(mount, phases)))];
@@ -101,18 +108,16 @@ internal sealed class MountSimulation : ISimulation
         {
             SimulationException.Require(mount.Mispredicted == 0, $"{mount.Name} has mispredicted without any fault");
         }
-        if (_mounts is [MountNode first, MountNode second, ..])
+        // The scripts judge their own conflicts.
+        Array.ForEach(_mounts, mount => mount.Reported = null);
+        if (_tree.Scenario.IsEncrypted || _random.PerMille(200))
         {
-            await new CutOffMove(first, second, _tree, _cluster.Network, _random.Fork()).RunAsync();
-            if (first.WasStoppedSince(_events.NowMicros))
-            {
-                await WorkAfterLossAsync();
-            }
-            if (_tree.Scenario.IsEncrypted)
-            {
-                await new PowerFailure(_cluster, _tree, _random.Fork()).RunAsync();
-            }
-            await new Eviction(first, second, _tree, _cluster, _random.Fork()).RunAsync();
+            await new PowerFailure(_cluster, _tree, _random.Fork()).RunAsync();
+        }
+        if (_mounts.Length > 1)
+        {
+            await new Outage(_cluster, _tree, _random.Fork()).RunAsync();
+            await new Eviction(_mounts[0], _mounts[1], _tree, _cluster, _random.Fork()).RunAsync();
         }
     }
 
@@ -124,34 +129,36 @@ internal sealed class MountSimulation : ISimulation
         {
             await NewProgram(mount).AuditAsync();
         }
-    }
-
-    /// <summary>Random faults seldom lose a change, so the programs run once more while a mount is read-only.</summary>
-    private async Task WorkAfterLossAsync()
-    {
-        List<Task> running = [];
-        foreach (MountNode mount in _mounts.SelectMany(mount => Enumerable.Repeat(mount, _tree.Scenario.Processes)))
-        {
-            int stepsLeft = StepsAfterLoss;
-            running.Add(NewProgram(mount, () => Task.FromResult(stepsLeft-- > 0)).RunAsync());
-        }
-        running.ForEach(_scheduler.Spawn);
-        await AuditAfterAsync(running);
-    }
-
-    /// <summary>A mount has become read-only. Its programs go on, and a user resumes it sooner or later.</summary>
-    private async Task AttendAsync(MountNode mount)
-    {
         foreach (FileHistory file in _tree.Files)
         {
-            file.NoteStop(mount.Absences);
+            foreach (ConflictFile copy in file.ConflictFiles)
+            {
+                await CheckConflictFileAsync(file, copy);
+            }
         }
-        do
+    }
+
+    private async Task CheckConflictFileAsync(FileHistory original, ConflictFile copy)
+    {
+        PlainFiles files = new(_random.Choose(_mounts), _tree, _random.Fork(), "audit");
+        UserProcess process = files.Process;
+        Outcome<KernelFile> opened = await files.OpenAsync(copy.Path.TrimStart('/'), OpenFlags.ReadOnly);
+        SimulationException.Require(!opened.Failed, $"the conflict file {copy.Path} gives {opened.Error}");
+        Descriptor file = new(process, opened.Value, new Opening($"{process}", new Absences(), original, 0));
+        await file.CheckConflictFileAsync(copy);
+        await file.CloseAsync();
+    }
+
+    /// <summary>A task, because the relay would catch an exception.</summary>
+    private Task NoteConflictAsync(MountNode mount, Conflict conflict)
+    {
+        if (!mount.Absences.AnySince(0) || conflict.Resolution != Resolution.Diverted
+            || _tree.HistoryOf(conflict.File.Packed) is not { } file)
         {
-            await _scheduler.SleepAsync(_random.Choose(Second / 100, 5 * Second, 30 * Second));
+            return Task.FromException(new SimulationException($"{mount.Name} has a needless conflict: {conflict}"));
         }
-        while (!mount.IsAttended);
-        await mount.AcceptLossesAsync();
+        file.NoteConflict(new ConflictFile(conflict.CopyPath, mount.Absences, _events.NowMicros));
+        return Task.CompletedTask;
     }
 
     private async Task RunProgramsAsync(MountNode mount, Phases phases)
@@ -200,8 +207,7 @@ internal sealed class MountSimulation : ISimulation
     {
         foreach (MountNode mount in _mounts)
         {
-            _tree.Tally.Add(mount.Kernel.Connection.Tally);
-            _tree.Tally.Add(mount.Invoker.Tally);
+            _tree.Tally.Add(mount.Summarise());
         }
         return new SimResult
         {

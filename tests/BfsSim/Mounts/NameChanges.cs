@@ -17,12 +17,13 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
     /// <summary>Opens with O_CREAT, which others may be doing too; with O_TRUNC if nobody locks the file.</summary>
     public async Task<Descriptor?> CreateAsync(NameHistory name)
     {
-        if (name.IsReserved)
+        if (name.IsReserved || (name.Current is null && _tree.AreNamesFrozen))
         {
             return null;
         }
         process.MayBeKilled = process.Thread.IsKilled ? throw new KilledException() : false;
         name.Creators++;
+        _tree.NameChanges++;
         if (name.Current is null)
         {
             name.BeginChange(_tree.NewFile(name.Path));
@@ -48,6 +49,7 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
             name.EndChange(_tree.NowMicros);
         }
         name.Creators--;
+        _tree.NameChanges--;
         process.MayBeKilled = true;
         return opened;
     }
@@ -119,7 +121,9 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
         }
         process.MayBeKilled = false;
         Array.ForEach(names, name => name.IsReserved = true);
+        _tree.NameChanges++;
         await change();
+        _tree.NameChanges--;
         Array.ForEach(names, name => name.IsReserved = false);
         process.MayBeKilled = true;
     }

@@ -1,5 +1,5 @@
+using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
-using BfsSim.Network;
 
 namespace BfsSim.Mounts;
 
@@ -7,21 +7,25 @@ namespace BfsSim.Mounts;
 /// Divides a run into phases. In each, one mount or all are active for some steps; the programs of the others pause
 /// with what they have open and locked. Between phases all may idle, and faults strike during them.
 /// </summary>
-internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, VirtualNetwork network,
-    Scheduler scheduler, SimRandom random, Func<MountNode, bool> holdsLock)
+internal sealed class Phases(MountCluster cluster, SharedTree tree, SimRandom random, Func<MountNode, bool> holdsLock)
 {
     private const long Second = 1_000_000;
 
     /// <summary>After a dropout retransmissions have backed off: the next one must not prolong it.</summary>
     private const long RecoveryMicros = 3 * Second;
 
-    private readonly WaitQueue[] _paused = [.. mounts.Select(mount => new WaitQueue(mount.Kernel.Scheduler))];
+    private readonly MountNode[] _mounts = cluster.Mounts;
+    private readonly Scheduler _scheduler = cluster.Scheduler;
+    private readonly WaitQueue[] _paused = [.. cluster.Mounts.Select(mount => new WaitQueue(mount.Kernel.Scheduler))];
     private int? _only;
 
     /// <summary>The programs of all other mounts have to exit.</summary>
     private int? _alone;
     private int _stepsLeft;
     private bool _isOver;
+
+    /// <summary>When the mount that is about to go away last had an empty queue.</summary>
+    private long _flushedMicros;
 
     /// <summary>Waits until a program of a mount may take a step; false if it has to exit.</summary>
     public async Task<bool> TurnAsync(int mount)
@@ -45,7 +49,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     {
         for (int phase = 0; phase < tree.Scenario.Phases; phase++)
         {
-            if (tree.Scenario.Episodes.Length > 0 && random.PerMille(700))
+            if (tree.Scenario.Episodes.Length > 0 && (tree.Scenario.Phases == 1 || random.PerMille(700)))
             {
                 await RunAsync(random.Choose(tree.Scenario.Episodes));
                 continue;
@@ -55,14 +59,14 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
                 await StrikeAsync(working: Task.CompletedTask);
             }
             // Only a mount that is alone for a while gets the delegation.
-            Task working = WorkAsync(random.PerMille(phase == 0 ? 600 : 300) ? random.Below(mounts.Count) : null);
+            Task working = WorkAsync(random.PerMille(phase == 0 ? 600 : 300) ? random.Below(_mounts.Length) : null);
             if (random.PerMille(tree.Scenario.FaultsPerMille / 2))
             {
-                await scheduler.SleepAsync(random.Below(random.Choose(20_000, 500_000)));
+                await _scheduler.SleepAsync(random.Below(random.Choose(20_000, 500_000)));
                 await StrikeAsync(working);
             }
             await working;
-            await scheduler.SleepAsync(random.PerMille(tree.Scenario.IdlePerMille)
+            await _scheduler.SleepAsync(random.PerMille(tree.Scenario.IdlePerMille)
                 ? random.Choose(3, 12, 25, 45) * Second : random.Below(Second / 5));
         }
         _isOver = true;
@@ -73,13 +77,15 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
 
     private async Task RunAsync(Episode episode)
     {
-        MountNode writer = random.Choose([.. mounts.Where(mount => mount.Index != tree.Scenario.ReadingMount)]);
+        MountNode writer = random.Choose([.. _mounts.Where(mount => mount.Index != tree.Scenario.ReadingMount)]);
         tree.Trace?.Invoke($"episode: {episode}");
         await (episode switch
         {
-            Episode.Dropout when tree.Scenario.RacedChange is { } change => RaceAsync(change, mounts[^1]),
-            Episode.Dropout => DropOutAsync(mounts[random.Below(mounts.Count)]),
+            Episode.Dropout when tree.Scenario.RacedChange is { } change => RaceAsync(change, _mounts[^1]),
+            Episode.Dropout => DropOutAsync(_mounts[random.Below(_mounts.Length)]),
             Episode.LongDelegation => DelegateForLongAsync(writer),
+            Episode.InterruptedDelegation => InterruptDelegationAsync(writer),
+            Episode.PowerFailure => FailPowerUnderAsync(writer),
             _ => StallDelegationAsync(writer),
         });
     }
@@ -87,9 +93,9 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     private async Task DropOutAsync(MountNode mount)
     {
         Task working = await BeginWorkAsync(only: null);
-        await CutOffForSecondsAsync(mount);
+        await InterruptAsync(mount);
         await working;
-        await scheduler.SleepAsync(RecoveryMicros);
+        await _scheduler.SleepAsync(RecoveryMicros);
     }
 
     /// <summary>A path keeps changing while a slow machine opens it, before a dropout and right after it.</summary>
@@ -98,18 +104,29 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         (tree.Race, slow.Kernel.Scheduler.IsOverloaded) = (change, true);
         await WorkAsync(null);
         Task working = await BeginWorkAsync(only: null);
-        await CutOffForSecondsAsync(slow);
+        await InterruptAsync(slow);
         await working;
         int waiting = slow.Invoker.Outstanding;
-        await scheduler.WhileAsync(() => waiting > 0 && slow.Invoker.Outstanding >= waiting, Second / 1000);
+        await _scheduler.WhileAsync(() => waiting > 0 && slow.Invoker.Outstanding >= waiting, Second / 1000);
         await WorkAsync(null);
         (tree.Race, slow.Kernel.Scheduler.IsOverloaded) = (null, false);
-        await scheduler.SleepAsync(RecoveryMicros);
+        await _scheduler.SleepAsync(RecoveryMicros);
     }
 
-    /// <summary>Longer than names are cached, too short to cost a lock or a removed file.</summary>
-    private Task CutOffForSecondsAsync(MountNode mount) => mount.Invoker.MayHaveDelegation ? Task.CompletedTask
-        : CutOffAsync("mounts cut off for seconds", [mount.Address], random.Between(5, 7) * Second);
+    /// <summary>Longer than names are cached, too short to cost a delegation, a lock or a removed file.</summary>
+    private async Task InterruptAsync(MountNode mount)
+    {
+        bool sleeps = random.PerMille(300);
+        Note($"{(mount.Invoker.MayHaveDelegation ? "holders" : "mounts")} away for seconds",
+            $"{mount.Name} {(sleeps ? "sleeps" : "is cut off")}");
+        cluster.Network.CutOff(mount.Address);
+        if (sleeps)
+        {
+            mount.Suspend();
+        }
+        await _scheduler.SleepAsync(Absences.HarmlessMicros - random.Below(random.Choose(1, 2 * Second)));
+        ComeBack(mount, sleeps);
+    }
 
     private async Task DelegateForLongAsync(MountNode mount)
     {
@@ -120,32 +137,69 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         LeaveAlone(null);
     }
 
-    private async Task StallDelegationAsync(MountNode mount)
+    /// <summary>Returns while the mount works alone, mostly under the delegation, with the task of the rest.</summary>
+    private async Task<Task> BeginDelegationAsync(MountNode mount, bool freezesNames = false)
     {
         LeaveAlone(mount.Index);
         // The delegation is granted again ten seconds after a recall.
-        await scheduler.SleepAsync(11 * Second);
+        await _scheduler.SleepAsync(11 * Second);
         await WorkAsync(mount.Index);
-        if (tree.Scenario.FreezesNames)
-        {
-            tree.AreNamesFrozen = true;
-            await scheduler.SleepAsync(Second / 3);
-        }
-        Task working = await BeginWorkAsync(mount.Index);
-        if (random.PerMille(500))
+        await (freezesNames ? FreezeNamesAsync(mount) : Task.CompletedTask);
+        return await BeginWorkAsync(mount.Index);
+    }
+
+    private async Task StallDelegationAsync(MountNode mount)
+    {
+        Task working = await BeginDelegationAsync(mount, freezesNames: true);
+        if (random.PerMille(200))
         {
             await working;
-            await scheduler.SleepAsync(random.Below(4 * Second));
+            await _scheduler.SleepAsync(random.Below(4 * Second));
         }
-        await UntilAsync(() => mount.AreNamesDrained);
-        if (!mount.IsDrained)
-        {
-            tree.Tally.Add("absences with unsent writes");
-            tree.Files.ToList().ForEach(file => file.DoubtWrites(mount.Absences, mount.DrainedMicros));
-        }
-        LeaveAlone(null);
-        tree.AreNamesFrozen = false;
         await BeAbsentAsync(mount, working);
+    }
+
+    private async Task InterruptDelegationAsync(MountNode mount)
+    {
+        Task working = await BeginDelegationAsync(mount);
+        Task away = InterruptAsync(mount);
+        await working;
+        LeaveAlone(null);
+        await WorkAsync(null);
+        await away;
+        await _scheduler.SleepAsync(RecoveryMicros);
+    }
+
+    private async Task FailPowerUnderAsync(MountNode mount)
+    {
+        Task working = await BeginDelegationAsync(mount);
+        await _scheduler.WhileAsync(() => !working.IsCompleted && !mount.HasVolatileChanges, Second / 1000);
+        LeaveAlone(null);
+        Task failing = FailPowerAsync();
+        await working;
+        await WorkAsync(null);
+        await failing;
+    }
+
+    /// <summary>The others may reach the replicas before a mount whose changes are undone.</summary>
+    private async Task FailPowerAsync()
+    {
+        Note("power failures", "all replicas");
+        Task late = random.PerMille(600) ? Task.CompletedTask
+            : CutOffAsync("mounts cut off in a power failure", [random.Choose(_mounts).Address], 5 * Second);
+        await cluster.FailPowerAsync(random);
+        await late;
+        await WorkAsync(null);
+        await _scheduler.SleepAsync(2 * RecoveryMicros);
+    }
+
+    /// <summary>Waits until a mount has no unsent changes of names, whose conflicts <see cref="Outage"/> has.</summary>
+    private async Task FreezeNamesAsync(MountNode mount)
+    {
+        tree.AreNamesFrozen = true;
+        await UntilAsync(() => tree.NameChanges == 0);
+        await UntilAsync(() => mount.IsFlushed);
+        _flushedMicros = tree.NowMicros;
     }
 
     private void LeaveAlone(int? mount)
@@ -159,7 +213,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     {
         Task working = WorkAsync(only);
         int left = random.Below(_stepsLeft);
-        await scheduler.WhileAsync(() => _stepsLeft > left, Second / 2000);
+        await _scheduler.WhileAsync(() => _stepsLeft > left, Second / 2000);
         return working;
     }
 
@@ -169,14 +223,14 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         _only = only;
         if (only is not null && random.PerMille(tree.Scenario.IdlePerMille))
         {
-            await WorkSlowlyAsync(mounts[only.Value]);
+            await WorkSlowlyAsync(_mounts[only.Value]);
             return;
         }
         _stepsLeft = random.Choose(10, 30, 60);
         long end = tree.NowMicros + (random.PerMille(tree.Scenario.IdlePerMille) ? 45 * Second : Second);
-        tree.Trace?.Invoke($"phase: {_stepsLeft} steps of {(only is { } one ? mounts[one].Name : "all mounts")}");
+        tree.Trace?.Invoke($"phase: {_stepsLeft} steps of {(only is { } one ? _mounts[one].Name : "all mounts")}");
         Array.ForEach(_paused, programs => programs.WakeAll());
-        await scheduler.WhileAsync(() => _stepsLeft > 0 && tree.NowMicros < end, Second / 50);
+        await _scheduler.WhileAsync(() => _stepsLeft > 0 && tree.NowMicros < end, Second / 50);
         _stepsLeft = 0;
     }
 
@@ -188,7 +242,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         {
             _stepsLeft = 3;
             _paused[mount.Index].WakeAll();
-            await scheduler.SleepAsync(2 * Second);
+            await _scheduler.SleepAsync(2 * Second);
         }
         _stepsLeft = 0;
     }
@@ -196,23 +250,29 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     private async Task StrikeAsync(Task working)
     {
         // Faults prefer a mount that has something to lose.
-        MountNode[] holders = [.. mounts.Where(holdsLock)];
+        MountNode[] holders = [.. _mounts.Where(holdsLock)];
         MountNode mount = holders.Length > 0 && random.PerMille(800)
-            ? random.Choose(holders) : mounts[random.Below(mounts.Count)];
-        switch (random.Below(5))
+            ? random.Choose(holders) : _mounts[random.Below(_mounts.Length)];
+        switch (random.Below(7))
         {
             case 0:
                 await CutOffAsync("mounts cut off for a moment", [mount.Address], Second / 10 * random.Between(1, 7));
                 break;
             case 1:
-                await UntilAsync(() => mounts.All(m => m.IsDrained));
                 await CutOffAsync("outages of the replicas", [0, 1, 2, 3], random.Choose(5, 40, 70) * Second);
                 break;
             case 2:
                 await CutOffAsync("replicas cut off", [random.Below(4)], random.Choose(1, 10) * Second);
                 break;
+            case 3:
+                await InterruptAsync(mount);
+                await _scheduler.SleepAsync(RecoveryMicros);
+                break;
+            case 4:
+                await FailPowerAsync();
+                break;
             default:
-                await UntilAsync(() => mount.IsDrained);
+                await FreezeNamesAsync(mount);
                 await BeAbsentAsync(mount, working);
                 break;
         }
@@ -221,49 +281,68 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     private async Task CutOffAsync(string fault, int[] addresses, long micros)
     {
         Note(fault, $"nodes {string.Join(' ', addresses)} for {micros} us");
-        Array.ForEach(addresses, network.CutOff);
-        await scheduler.SleepAsync(micros);
-        Array.ForEach(addresses, network.Reconnect);
+        Array.ForEach(addresses, cluster.Network.CutOff);
+        await _scheduler.SleepAsync(micros);
+        Array.ForEach(addresses, cluster.Network.Reconnect);
         tree.Trace?.Invoke("fault ends");
     }
 
-    /// <summary>
-    /// A mount sleeps or is cut off for longer than the replicas wait, while the others work. It has no unsent changes
-    /// of names then: the manual lets those be refused, which the checks do not model.
-    /// </summary>
+    /// <summary>A mount sleeps or is cut off for longer than the replicas wait, while the others work.</summary>
     private async Task BeAbsentAsync(MountNode mount, Task working)
     {
-        bool sleeps = mount.Invoker.MayHaveDelegation || random.PerMille(500);
-        Note(sleeps ? "mounts suspended" : "mounts cut off for long", mount.Name);
+        bool sleeps = random.PerMille(400), isHolder = mount.Invoker.MayHaveDelegation;
+        Note(sleeps ? "mounts suspended for long" : "mounts cut off for long", mount.Name);
         mount.Absences.Begin(tree.NowMicros);
-        network.CutOff(mount.Address);
+        if (isHolder)
+        {
+            mount.Absences.DefersWrites = true;
+            long since = mount.IsFlushed ? tree.NowMicros : _flushedMicros;
+            tree.Files.ToList().ForEach(file => file.DeferWrites(mount.Absences, since));
+        }
+        cluster.Network.CutOff(mount.Address);
+        if (isHolder)
+        {
+            // It acknowledges changes until its lease ends.
+            _stepsLeft += random.Choose(0, 30, 30);
+            _paused[mount.Index].WakeAll();
+            await _scheduler.SleepAsync(sleeps ? random.Below(Second / 5) : Second);
+        }
         if (sleeps)
         {
             mount.Suspend();
         }
+        tree.AreNamesFrozen = false;
+        LeaveAlone(null);
         await working;
         for (int i = 0; i < 2; i++)
         {
             await WorkAsync(null);
-            await scheduler.SleepAsync(random.Choose(4, 35, 35) * Second);
+            await _scheduler.SleepAsync(random.Choose(4, 35, 35) * Second);
         }
         await WorkAsync(null);
-        tree.Trace?.Invoke("fault ends");
-        network.Reconnect(mount.Address);
         mount.Absences.End(tree.NowMicros);
+        mount.Absences.DefersWrites = false;
+        ComeBack(mount, sleeps);
+        // Otherwise its late changes arrive while the others pause with their locks.
+        await (random.PerMille(500) ? WorkAsync(null) : Task.CompletedTask);
+        await UntilAsync(() => mount.IsFlushed);
+        // A file that has lost its last name meanwhile ends with its last descriptor.
+        tree.Files.Where(tree.HasName).ToList().ForEach(file => file.NoteDelivery(mount.Absences, tree.NowMicros));
+        await _scheduler.SleepAsync(RecoveryMicros);
+        await WorkAsync(null);
+    }
+
+    private void ComeBack(MountNode mount, bool sleeps)
+    {
+        tree.Trace?.Invoke("fault ends");
+        cluster.Network.Reconnect(mount.Address);
         if (sleeps)
         {
             mount.Resume();
         }
-        if (tree.Scenario.Episodes.Length > 0 && random.PerMille(700))
-        {
-            // Its late changes arrive while the others pause with their locks.
-            await scheduler.SleepAsync(4 * Second);
-        }
-        await WorkAsync(null);
     }
 
-    private Task UntilAsync(Func<bool> condition) => scheduler.WhileAsync(() => !condition(), Second / 20);
+    private Task UntilAsync(Func<bool> condition) => _scheduler.WhileAsync(() => !condition(), Second / 20);
 
     private void Note(string fault, string details)
     {

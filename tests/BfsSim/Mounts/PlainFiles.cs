@@ -55,6 +55,6 @@ internal sealed class PlainFiles(MountNode mount, SharedTree tree, SimRandom ran
     }
 
     public Task<Outcome<KernelFile>> OpenAsync(string path, OpenFlags flags) =>
-        Process.TryAsync($"{episode}: open", $"{path} {flags}",
+        Process.CallAsync($"{episode}: open", $"{path} {flags}",
             _ => mount.Kernel.Paths.OpenAsync(Process.Thread, path, flags));
 }

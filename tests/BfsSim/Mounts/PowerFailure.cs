@@ -1,13 +1,11 @@
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Kernel;
-using BfsSim.Nodes;
-using BfsSim.Storage;
 
 namespace BfsSim.Mounts;
 
 /// <summary>
-/// All replicas lose power while mounts write neighboring records of one file, and the first may be cut off. Afterwards
-/// each mount must read the same, and each byte must be from its record's last synced write, or from a later one.
+/// All replicas lose power while mounts write neighboring records of one file, and the first may be cut off. No call
+/// may fail, and afterwards each mount must read the last write of each record.
 /// </summary>
 internal sealed class PowerFailure(MountCluster cluster, SharedTree tree, SimRandom random)
 {
@@ -22,7 +20,6 @@ internal sealed class PowerFailure(MountCluster cluster, SharedTree tree, SimRan
 
     // Each write fills its record with a higher value.
     private readonly byte[] _written = [.. Enumerable.Repeat((byte)1, Records)];
-    private readonly byte[] _synced = [.. Enumerable.Repeat((byte)1, Records)];
     private bool _isOver;
 
     private long FirstByte => tree.Scenario.FirstByte;
@@ -30,6 +27,7 @@ internal sealed class PowerFailure(MountCluster cluster, SharedTree tree, SimRan
     public async Task RunAsync()
     {
         MountNode[] writers = random.PerMille(300) ? cluster.Mounts[..1] : cluster.Mounts;
+        int[] conflicts = [.. cluster.Mounts.Select(mount => mount.Conflicts.Count)];
         await PrepareAsync(writers[0]);
         Task[] writing = [.. writers.Select(mount => WriteAsync(mount, writers.Length))];
         Array.ForEach(writing, cluster.Scheduler.Spawn);
@@ -38,14 +36,11 @@ internal sealed class PowerFailure(MountCluster cluster, SharedTree tree, SimRan
         await cluster.Scheduler.SleepAsync(Second);
         _isOver = true;
         await cluster.Scheduler.WhileAsync(() => writing.Any(writer => !writer.IsCompleted), Second / 10);
-        // A mount detects a rollback within 5 s.
-        await cluster.Scheduler.SleepAsync(12 * Second);
-        await cluster.Scheduler.WhileAsync(() => cluster.Mounts.Any(m => m.WasStoppedSince(tree.NowMicros)), Second);
-        byte[] first = await ReadAsync(cluster.Mounts[0]);
-        foreach (MountNode mount in cluster.Mounts[1..])
+        foreach (MountNode mount in cluster.Mounts)
         {
-            SimulationException.Require((await ReadAsync(mount)).SequenceEqual(first),
-                $"{mount.Name} and mount 0 read different records after a power failure");
+            await CheckAsync(mount);
+            SimulationException.Require(mount.Conflicts.Count == conflicts[mount.Index],
+                $"{mount.Name} has a conflict after a power failure");
         }
         tree.Tally.Add("power failures");
     }
@@ -54,7 +49,6 @@ internal sealed class PowerFailure(MountCluster cluster, SharedTree tree, SimRan
 
     private async Task PrepareAsync(MountNode mount)
     {
-        await cluster.Scheduler.WhileAsync(() => cluster.Mounts.Any(m => m.WasStoppedSince(tree.NowMicros)), Second);
         PlainFiles files = FilesOf(mount);
         await files.MakeHomeAsync(Home);
         SimulationException.Require(await files.WriteAsync(Path, PlainFiles.NewFile,
@@ -67,73 +61,54 @@ internal sealed class PowerFailure(MountCluster cluster, SharedTree tree, SimRan
         if (cutOff is not null)
         {
             cluster.Network.CutOff(cutOff.Address);
-            await cluster.Scheduler.SleepAsync(random.Below(random.Choose(Second / 10, 5 * Second)));
+            await cluster.Scheduler.SleepAsync(random.Below(random.Choose(Second / 10, 2 * Second)));
         }
         tree.Trace?.Invoke("all replicas lose power");
-        Array.ForEach(cluster.Mounts, mount => mount.ExpectPowerFailure());
-        foreach (ReplicaNode replica in cluster.Replicas)
-        {
-            replica.Crash();
-            replica.Disk.FailPower(random.Choose(PowerLoss.Some, PowerLoss.All, PowerLoss.All));
-        }
-        foreach (ReplicaNode replica in cluster.Replicas)
-        {
-            await cluster.Scheduler.SleepAsync(random.Below(Second / 2));
-            replica.Restart();
-        }
+        await cluster.FailPowerAsync(random);
         if (cutOff is not null)
         {
-            await cluster.Scheduler.SleepAsync(random.Below(5 * Second));
+            await cluster.Scheduler.SleepAsync(random.Below(3 * Second));
             cluster.Network.Reconnect(cutOff.Address);
         }
     }
 
-    /// <summary>Each mount has records of its own. Any call may fail, and a failed fsync confirms nothing.</summary>
+    /// <summary>Each mount has records of its own.</summary>
     private async Task WriteAsync(MountNode mount, int writers)
     {
         PlainFiles files = FilesOf(mount);
         (FileCalls calls, KernelThread thread) = (mount.Kernel.Files, files.Process.Thread);
         Outcome<KernelFile> opened = await files.OpenAsync(Path, OpenFlags.ReadWrite);
         SimulationException.Require(!opened.Failed, $"{mount.Name} cannot open {Path}: {opened.Error}");
-        List<(int Record, byte Value)> unsynced = [];
         while (!_isOver)
         {
             await mount.Kernel.Scheduler.SleepAsync(random.Below(random.Choose(Second / 500, Second / 10)));
             int record = (random.Below(BusyRecords / writers) * writers) + mount.Index;
             if (_written[record] < byte.MaxValue)
             {
-                byte value = ++_written[record];
-                unsynced.Add((record, value));
-                if (await calls.WriteAsync(thread, opened.Value, FirstByte + (record * RecordBytes),
-                    [.. Enumerable.Repeat(value, RecordBytes)]) != Errno.Ok)
-                {
-                    // It may have reported the failure of an earlier write.
-                    unsynced.Clear();
-                }
+                Check("write", await calls.WriteAsync(thread, opened.Value, FirstByte + (record * RecordBytes),
+                    [.. Enumerable.Repeat(++_written[record], RecordBytes)]));
             }
             if (random.PerMille(100))
             {
-                if (await calls.SyncAsync(thread, opened.Value) == Errno.Ok)
-                {
-                    unsynced.ForEach(write => _synced[write.Record] = write.Value);
-                }
-                unsynced.Clear();
+                Check("fsync", await calls.SyncAsync(thread, opened.Value));
             }
         }
-        _ = await calls.CloseAsync(thread, opened.Value);
+        Check("close", await calls.CloseAsync(thread, opened.Value));
+
+        void Check(string call, Errno status) =>
+            SimulationException.Require(status == Errno.Ok, $"{call} gives {status} in a power failure: {mount.Name}");
     }
 
-    private async Task<byte[]> ReadAsync(MountNode mount)
+    private async Task CheckAsync(MountNode mount)
     {
         Outcome<byte[]> read = await FilesOf(mount).ReadAsync(Path, FirstByte, Records * RecordBytes);
         SimulationException.Require(!read.Failed && read.Value.Length == Records * RecordBytes,
             $"{mount.Name} cannot read {Path} after a power failure: {read.Error}");
         foreach ((int record, byte[] values) in read.Value.Chunk(RecordBytes).Index())
         {
-            SimulationException.Require(values.Min() >= _synced[record] && values.Max() <= _written[record],
+            SimulationException.Require(Array.TrueForAll(values, value => value == _written[record]),
                 $"{mount.Name} reads {values.Min()} to {values.Max()} in record {record} after a power failure, but "
-                + $"{_synced[record]} was synced and {_written[record]} written");
+                + $"{_written[record]} was written");
         }
-        return read.Value;
     }
 }

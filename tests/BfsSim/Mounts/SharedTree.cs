@@ -51,8 +51,11 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
     /// <summary>The change that the first mount is repeating while the others open the path; null if none.</summary>
     public Step? Race { get; set; }
 
-    /// <summary>Programs skip the steps that would rename, link or remove.</summary>
+    /// <summary>Programs skip the steps that would create, rename, link or remove.</summary>
     public bool AreNamesFrozen { get; set; }
+
+    /// <summary>How many programs are in such a step.</summary>
+    public int NameChanges { get; set; }
 
     /// <summary>All that were ever opened.</summary>
     public IEnumerable<FileHistory> Files => _files.Values.Select(node => node.Content).OfType<FileHistory>();
@@ -65,6 +68,12 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
         Content = new FileHistory(Unique(), name == LogName ? Discipline.Appends : random.Choose(scenario.Disciplines),
             Tally),
     };
+
+    /// <summary>Null if no random program has opened that file.</summary>
+    public FileHistory? HistoryOf(ulong id) => _files.GetValueOrDefault(id)?.Content;
+
+    public bool HasName(FileHistory file) =>
+        Paths.SelectMany(path => path.Since(NowMicros)).Any(node => node?.Content == file);
 
     /// <summary>The file that a call has reached, if it is among those expected. A new one gets its id here.</summary>
     public DriveNode? Identify(ulong id, IEnumerable<DriveNode?> expected)

@@ -17,14 +17,11 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
     private bool _hasDelegation;
     private bool _isPartial;
 
-    // The client is processing a reply: operations queue until it is done.
-    private bool _isReportingRollback;
-
     public SimInvoker(Func<IClientHandler, BftClient> newClient, Func<long> nowMicros, Action<TimeSpan, Action> after)
         : base(nowMicros, after, timeoutMicros: 0)
     {
         (Client, _nowMicros) = (newClient(this), nowMicros);
-        Client.Lease.MayWaive = part => !IsOfEarlierRelease && DelegationWire.SignalsNoRecall(part);
+        Client.Lease.MayWaive = DelegationWire.SignalsNoRecall;
     }
 
     public BftClient Client { get; }
@@ -33,23 +30,10 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
 
     public Tally Tally { get; } = new();
 
-    /// <summary>It asks only for the whole drive, and recalls everything.</summary>
-    public bool IsOfEarlierRelease { get; set; }
-
     /// <summary>From the request for it until it is refused or returned.</summary>
     public bool MayHaveDelegation => _hasDelegation || _submitted.ContainsValue(FileOp.Delegate);
 
     public EventQueue<long> Breaks { get; } = new();
-
-    public EventQueue<Unit> Rollbacks { get; } = new();
-
-    public void ReportRollback()
-    {
-        Tally.Add("rollbacks");
-        _isReportingRollback = true;
-        Rollbacks.Post(default);
-        _isReportingRollback = false;
-    }
 
     public long TakeStamp()
     {
@@ -108,17 +92,12 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {
-        const int headBytes = 12, delegateBytes = 6;
-        if (IsOfEarlierRelease && (FileOp)operation[0] is FileOp.Recall or FileOp.Return or FileOp.Delegate)
-        {
-            operation = operation[..((FileOp)operation[0] == FileOp.Delegate ? headBytes + delegateBytes : headBytes)];
-        }
-        if (_isReportingRollback || !Client.TryInvoke(operation, kind, tag))
+        if (!Client.TryInvoke(operation, kind, tag))
         {
             return false;
         }
         _submitted.Add(tag, (FileOp)operation[0]);
-        Trace?.Invoke($"invokes {(FileOp)operation[0]} ({tag})");
+        Trace?.Invoke($"invokes {(FileOp)operation[0]} ({tag}, {kind})");
         return true;
     }
 }

@@ -10,8 +10,6 @@ internal sealed class KilledException() : Exception("the process was killed");
 /// <summary>A process on a mount: it makes system calls, and checks what those on paths return.</summary>
 internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom random)
 {
-    private const long RetryMicros = 1_000_000;
-
     private long _longestCallMicros;
 
     public MountNode Mount => mount;
@@ -31,26 +29,9 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     /// <summary>The system call that it is in; null if none.</summary>
     public string? Call { get; private set; }
 
-    /// <summary>Makes a call that may change a name, and repeats it while a lost change makes it fail.</summary>
+    /// <summary>Makes a system call, after a moment of thought.</summary>
     /// <param name="call">Gets the time at which it begins.</param>
     public async Task<Outcome<T>> CallAsync<T>(string name, string arguments, Func<long, Task<Outcome<T>>> call)
-    {
-        while (true)
-        {
-            long began = tree.NowMicros;
-            Outcome<T> outcome = await TryAsync(name, arguments, call);
-            if (!IsRefusal(name, arguments, outcome.Error) || !mount.WasStoppedSince(began))
-            {
-                return outcome;
-            }
-            tree.Tally.Add("calls repeated after a loss");
-            await mount.Kernel.Scheduler.SleepAsync(RetryMicros);
-        }
-    }
-
-    /// <summary>Makes a system call once, after a moment of thought.</summary>
-    /// <param name="call">Gets the time at which it begins.</param>
-    public async Task<Outcome<T>> TryAsync<T>(string name, string arguments, Func<long, Task<Outcome<T>>> call)
     {
         await mount.Kernel.Scheduler.SleepAsync(1 + random.Below(random.PerMille(200)
             ? tree.Scenario.LongestThinkMicros : 20));
@@ -104,8 +85,12 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
         DriveNode? node = tree.Identify(opened.Value.Inode.Node, path.Since(began));
         SimulationException.Require(node is not null,
             $"open reaches a file that the path no longer leads to: {path}, node {opened.Value.Inode.Node:x}, {this}");
+        SimulationException.Require(!flags.HasFlag(OpenFlags.Exclusive) || node.TryWin(began),
+            $"O_EXCL has a second winner: {path}, {this}");
+        node.OpenedMicros = Math.Min(node.OpenedMicros, tree.NowMicros);
         tree.Trace?.Invoke($"{this} has {node.Content}, node {node.Id:x}");
-        Descriptor descriptor = new(this, opened.Value, new Opening(ToString(), mount.Absences, node.Content!, began));
+        Opening opening = new(ToString(), mount.Absences, node.Content!, began) { EndedMicros = tree.NowMicros };
+        Descriptor descriptor = new(this, opened.Value, opening);
         descriptor.File.NoteRevalidated(mount.Absences, began, tree.NowMicros);
         Descriptors.Add(descriptor);
         return descriptor;
@@ -136,13 +121,6 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
 
     public override string ToString() => $"{mount.Name} process {Thread.Pid}";
 
-    /// <summary>A destructive call that was waiting when the loss became known gives EIO.</summary>
-    private static bool IsRefusal(string call, string arguments, Errno error) =>
-        error == Errno.EROFS || (error == Errno.EIO && MayDestroy(call, arguments));
-
-    private static bool MayDestroy(string call, string arguments) => call is "rename" or "remove"
-        || (call == "open" && arguments.Contains(nameof(OpenFlags.Truncate), StringComparison.Ordinal));
-
     private async Task SignalAsync(long afterMicros)
     {
         await mount.Kernel.Scheduler.SleepAsync(afterMicros);
@@ -153,7 +131,7 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
 
     /// <summary>The relay and the kernel may each have cached a name for one TTL.</summary>
     private long OldestNameMicros(long beganMicros) =>
-        beganMicros - (2000 * mount.Options.EntryMillis) - _longestCallMicros;
+        mount.ByKernelClock(beganMicros - (2000 * mount.Options.EntryMillis) - _longestCallMicros);
 
     /// <param name="sinceMicros">The call may fail if the path was missing since then; null if it may not.</param>
     private void CheckFailure(string call, SharedPath path, Errno error, long? sinceMicros) =>

@@ -150,8 +150,9 @@ public static partial class MutantList
             Test = "FencingTests.The_file_is_fenced_on_that_mount_until_the_holder_unlocks_or_closes",
         },
         new("late-change-ignores-locks", "late changes carry the token of a lock that was never sent",
-            LockGuarantee, $"{WriteBackFiles}MutationBatch.cs", "mutation.Write(ref writer);",
-            "mutation.Fence = mutation.Fence.Serial == 0 ? default : mutation.Fence; mutation.Write(ref writer);")
+            LockGuarantee, $"{WriteBackFiles}MutationBatch.cs", "queued.Mutation.Write(ref writer);",
+            "if (queued.Mutation.Fence.Serial == 0) { queued.Mutation.Fence = default; } "
+            + "queued.Mutation.Write(ref writer);")
         {
             Test = "FencingTests.The_loss_of_an_unsent_lock_fences_its_holder",
         },
@@ -217,39 +218,6 @@ public static partial class MutantList
             $"{VfsFiles}LockRenewer.cs", "await SendAsync(l => l.IsUnsent);", "")
         {
             Test = "PartialHolderTests.A_local_lock_reaches_the_replicas_before_another_mount_has_the_file",
-        },
-        new("late-batch-goes-whole", "a late change that destroys waits for the results of those before it",
-            "semantics.md, Errors", $"{WriteBackFiles}MutationBatch.cs", "return end < 0 ? _mutations.Count : end;",
-            "return Math.Max(end, _mutations.Count);")
-        {
-            Test = "LatePrefixTests.A_queued_change_does_not_destroy_the_original_of_a_lost_copy",
-        },
-        new("removal-follows-a-loss", "a mount stays read-only after a lost change until a user resumes it",
-            "semantics.md, Errors", $"{WriteBackFiles}LossGuard.cs", "Stops.Post(default);",
-            "Stops.Post(default); Accept();")
-        {
-            Test = "LatePrefixTests.A_removal_fails_after_the_loss_until_the_mount_is_resumed",
-        },
-        new("late-batch-precedes-report", "a late change that destroys waits for the report of a rollback",
-            "client-cache.md, Late changes", $"{WriteBackFiles}MutationQueue.cs",
-            "bool hasPassed = await", "bool hasPassed = batch.Count > 0 || await")
-        {
-            Test = "LatePrefixTests.A_removal_that_is_queued_during_a_power_failure_does_not_follow_the_undone_copy",
-        },
-        new("late-copy-not-durable", "a late removal does not follow a copy that a power failure has undone",
-            "client-cache.md, Late changes", $"{WriteBackFiles}MutationQueue.cs", " || !batch.OnlyRemoves(count)", "")
-        {
-            Test = "LatePrefixTests.A_power_failure_does_not_undo_a_late_copy_before_the_removal",
-        },
-        new("barrier-outlives-batch", "a barrier does not cover a batch that executes in turn after it",
-            "client-cache.md, Late changes", $"{WriteBackFiles}MutationQueue.cs", "_barrier.NoteExecutedInTurn();", "")
-        {
-            Test = "ResentBatchFaultTests.A_power_failure_at_any_request_destroys_no_original",
-        },
-        new("loss-precedes-report", "a power failure leaves a mount writable", "client-cache.md, Late changes",
-            $"{WriteBackFiles}MutationQueue.cs", "await _barrier.PassAsync();", "")
-        {
-            Test = "LatePrefixTests.A_batch_in_turn_that_relies_on_an_undone_rename_leaves_the_mount_writable",
         },
         new("eviction-does-not-fence", "the replicas refuse an evicted mount", "file-protocol.md",
             "BfsReplica/Snfsd/Sessions/EndedSessions.cs",

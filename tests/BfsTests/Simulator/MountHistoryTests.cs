@@ -68,7 +68,7 @@ public sealed class MountHistoryTests
         long drained = ++_now;
         Write(sleeper, 7);
         _file.EndSync(sleeper, succeeded: true, ++_now);
-        _file.DoubtWrites(_there, drained);
+        _file.DeferWrites(_there, drained);
         _there.Begin(++_now);
         Opening reader = Open(_here);
         HeldLock held = Lock(reader);
@@ -77,6 +77,66 @@ public sealed class MountHistoryTests
         AssertRefused("during a lock", () => Read(reader, 7, held));
         _file.Locks.Release(held);
         Read(reader, 7, Lock(reader));
+    }
+
+    [Fact]
+    public void A_late_write_must_show_once_its_mount_is_back()
+    {
+        WriteWhileAway(Open(_there), 7);
+        Read(Open(_here), 0);
+        _file.NoteDelivery(_there, ++_now);
+        AssertRefused("after close and open", () => Read(Open(_here), 0));
+    }
+
+    [Fact]
+    public void A_conflict_file_must_have_the_late_writes_and_those_of_descriptors_that_were_open()
+    {
+        Opening sleeper = Open(_there);
+        WriteWhileAway(sleeper, 7);
+        Write(Open(_here), 6);
+        ConflictFile copy = new("copy", _there, ++_now);
+        _file.NoteConflict(copy);
+        _file.NoteDelivery(_there, ++_now);
+        Read(Open(_there), 6);
+        _file.CheckConflictFile(copy, 0, [7]);
+        AssertRefused("lacks write 7", () => _file.CheckConflictFile(copy, 0, [6]));
+        AssertRefused("nobody wrote", () => _file.CheckConflictFile(copy, 0, [5]));
+        Write(sleeper, 8);
+        _file.EndSync(sleeper, succeeded: true, ++_now);
+        _file.CheckConflictFile(copy, 0, [8]);
+        AssertRefused("lacks write 8", () => _file.CheckConflictFile(copy, 0, [7]));
+    }
+
+    [Fact]
+    public void A_name_has_two_winners_only_after_a_long_outage_and_with_a_conflict_file()
+    {
+        Command[] mkdir = [new(Verb.Mkdir, "n")];
+        Contest both = new([], mkdir, mkdir) { HolderDone = 1, RivalDone = 1 };
+        var one = DirectoryModel.After(mkdir);
+        var two = DirectoryModel.After([.. mkdir, new(Verb.Mkdir, "n.conflict")]);
+        Assert.Null((both with { RivalDone = 0 }).Judge(one, reported: null));
+        Assert.NotNull(both.Judge(two, reported: null));
+        Assert.NotNull(both.Judge(one, reported: []));
+        Assert.NotNull(both.Judge(two, reported: []));
+        Assert.Null(both.Judge(two, ["n.conflict"]));
+    }
+
+    [Fact]
+    public void After_a_long_outage_the_data_of_both_mounts_must_be_on_the_drive()
+    {
+        Contest contest = new(FileWith("a", 1), [new(Verb.Write, "a", Value: 2)], [new(Verb.Write, "a", Value: 3)])
+        {
+            HolderDone = 1,
+            RivalDone = 1,
+        };
+        Assert.Null(Judge([.. FileWith("a", 3), .. FileWith("a.conflict", 2)]));
+        Assert.Contains("lost", Judge([.. FileWith("a", 3), .. FileWith("a.conflict", 1)]), StringComparison.Ordinal);
+        Assert.Contains("undone", Judge(FileWith("a", 2)), StringComparison.Ordinal);
+
+        string? Judge(Command[] found) => contest.Judge(DirectoryModel.After(found), ["a.conflict"]);
+
+        static Command[] FileWith(string path, long value) =>
+            [new(Verb.Create, path), new(Verb.Write, path, Value: value)];
     }
 
     [Fact]
@@ -109,10 +169,20 @@ public sealed class MountHistoryTests
     private static void AssertRefused(string reason, Action action) =>
         Assert.Contains(reason, Assert.Throws<SimulationException>(action).Message, StringComparison.Ordinal);
 
-    private Opening Open(Absences mount) => new("a process", mount, _file, ++_now);
+    private Opening Open(Absences mount) => new("a process", mount, _file, ++_now) { EndedMicros = _now };
 
     private void Write(Opening by, long value, HeldLock? under = null) =>
         _file.BeginWrite(by, 0, value, under, ++_now).EndedMicros = ++_now;
+
+    private void WriteWhileAway(Opening by, long value)
+    {
+        by.Mount.Begin(++_now);
+        by.Mount.DefersWrites = true;
+        Write(by, value);
+        _file.EndSync(by, succeeded: true, ++_now);
+        by.Mount.DefersWrites = false;
+        by.Mount.End(++_now);
+    }
 
     private void Read(Opening by, long value, HeldLock? under = null) =>
         _file.CheckRead(new FileRead(by, under, ++_now, "read"), 0, value);

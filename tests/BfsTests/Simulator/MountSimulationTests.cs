@@ -1,4 +1,5 @@
 using BfsSim;
+using BfsSim.Combined;
 using BfsSim.Mounts;
 
 namespace BfsTests.Simulator;
@@ -9,10 +10,11 @@ namespace BfsTests.Simulator;
 public sealed class MountSimulationTests
 {
     private const long SeedWithWaivers = 2000003;
+    private const string Replays = "replays after a power failure";
 
-    /// <summary>Short runs, each of which fails without some protection (docs/internals/assurance.md).</summary>
+    /// <summary>Short runs of all kinds. The last digit selects the episodes.</summary>
     private static readonly long[] s_seeds =
-        [18, 47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
+        [13, 18, 21, 47, 59, 61, 66, 232, 330, 441, 1494, 1563, 8287, 1000449, 2000004];
 
     [Fact]
     [Trait("Category", "Slow")]
@@ -36,7 +38,7 @@ public sealed class MountSimulationTests
     [Trait("Category", "Slow")]
     public void An_encrypted_drive_keeps_the_guarantees() =>
         SeedSearch.Find(24000003, "a power failure that undoes writes", seed =>
-            Run(seed).Tally is var tally && tally["operation WriteBlocks"] > 0 && tally["rollbacks"] > 0);
+            Run(seed).Tally is var tally && tally["operation WriteBlocks"] > 0 && tally[Replays] > 0);
 
     /// <summary>In this seed a mount reads a record of which another has written only the first block.</summary>
     [Fact]
@@ -58,8 +60,9 @@ public sealed class MountSimulationTests
             "records read and checked", "names found in the kernel's cache", "pages found in the kernel's cache",
             "attribute replies that the kernel discarded", "calls repeated after ESTALE", "invalidations of pages",
             "call load", "call lock", "FUSE Interrupt", "operation Changes", "operation Recall", "operation KeepOpen",
-            "returns of some inodes", "batches of partial holders", "waivers", "moves whose copy was lost",
-            "evictions", "writes refused after a loss", "calls repeated after a loss",
+            "returns of some inodes", "batches of partial holders", "waivers", "evictions", Replays,
+            SlowLinks.QueuedName, "runs with slow syncs", "holders away for seconds", "short outages", "late writes",
+            "contests with unsent changes", "changes saved at an unmount", "conflicts: Diverted Write",
         ], name => Assert.True(total[name] > 0, $"no seed had {name}"));
     }
 

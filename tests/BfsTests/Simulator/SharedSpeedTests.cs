@@ -14,6 +14,7 @@ namespace BfsTests.Simulator;
 public sealed class SharedSpeedTests(ITestOutputHelper output)
 {
     private const long Millisecond = 1000, Second = 1000 * Millisecond;
+    private const long Silence = DelegationWire.SilenceSeconds * Second;
     private const int Files = 792;
 
     private static readonly ConcurrentDictionary<int, (long Copy, long Remove)> s_alone = [];
@@ -128,7 +129,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
             await cluster.Scheduler.SleepAsync(5 * Millisecond);
         }
         Assert.InRange(longest, 0, 100 * Millisecond);
-        Assert.InRange(cluster.Scheduler.NowMicros - died, 2 * Second, 3 * Second);
+        Assert.InRange(cluster.Scheduler.NowMicros - died, Silence, Silence + Second);
     });
 
     [Fact]
@@ -152,7 +153,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
             await cluster.Scheduler.SleepAsync(5 * Millisecond);
             Assert.InRange(await TimeAsync(cluster, () => SaveAsync(worker, "a/file")), 0, 100 * Millisecond);
         }
-        Assert.InRange(await removal, 2 * Second, 3 * Second);
+        Assert.InRange(await removal, Silence, Silence + Second);
     });
 
     [Fact]

@@ -9,6 +9,10 @@ internal enum Discipline
     Appends,
 }
 
+/// <summary>A file that a mount has reported to hold its version of another.</summary>
+/// <param name="Mount">Stands for the mount.</param>
+internal sealed record ConflictFile(string Path, Absences Mount, long ReportedMicros);
+
 /// <summary>A write of one record. Each has a value of its own, but truncations write 0.</summary>
 internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long beganMicros)
 {
@@ -30,14 +34,20 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
     /// <summary>It began after its lock had gone to another mount: the replicas must refuse it.</summary>
     public bool IsFenced { get; } = under is { IsLost: true };
 
-    /// <summary>Its mount may not have sent it before it stalled with the delegation: it may be refused.</summary>
-    public bool IsInDoubt { get; set; }
+    /// <summary>A close or fsync of its descriptor has succeeded, even if it has not arrived yet.</summary>
+    public bool IsAcknowledged { get; set; }
 
-    /// <summary>Its mount lost a change before it was synced. If it is dropped, close and fsync must fail.</summary>
-    public bool MayBeCancelled { get; set; }
+    /// <summary>Its mount is away, and may not have sent it. It must arrive when the mount is back.</summary>
+    public bool IsLate { get; set; }
 
-    /// <summary>Its call gave EROFS: it must never take effect.</summary>
-    public bool IsRefused { get; set; }
+    /// <summary>It began while its mount was away, and has not reached its file since.</summary>
+    public bool IsUnsent { get; set; }
+
+    /// <summary>It went through a map, so the kernel chooses when it is sent, and through which descriptor.</summary>
+    public bool IsStore { get; set; }
+
+    /// <summary>The conflict file that may have it in place of its own file.</summary>
+    public ConflictFile? DivertedTo { get; set; }
 
     /// <summary>It was made under a lock, and a later holder did not see it: it must never take effect.</summary>
     public bool WasMissed { get; set; }
@@ -68,6 +78,7 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         new List<FileWrite> { new(null, 0, null, -1) { EndedMicros = -1, SyncedMicros = -1 } })];
 
     private readonly List<FileWrite> _overtaken = [];
+    private readonly List<ConflictFile> _conflictFiles = [];
 
     public Discipline Discipline => discipline;
 
@@ -75,10 +86,17 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
 
     public LockHistory Locks { get; } = new(tally);
 
+    public IReadOnlyList<ConflictFile> ConflictFiles => _conflictFiles;
+
     /// <param name="record">For appends, 0.</param>
     public FileWrite BeginWrite(Opening? by, int record, long value, HeldLock? under, long nowMicros)
     {
-        FileWrite write = new(by, value, under, nowMicros);
+        FileWrite write = new(by, value, under, nowMicros)
+        {
+            IsLate = by is { Mount.DefersWrites: true },
+            IsUnsent = by is { Mount.DefersWrites: true },
+            DivertedTo = _conflictFiles.Find(copy => copy.Mount == by?.Mount && copy.ReportedMicros >= by.BeganMicros),
+        };
         _writes[record].Add(write);
         by?.Unsynced.Add(write);
         tally.Add("writes under a lost lock", write.IsFenced ? 1 : 0);
@@ -90,9 +108,8 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     {
         foreach (FileWrite write in by.Unsynced.Where(w => succeeded && w.EndedMicros <= nowMicros))
         {
-            SimulationException.Require(!write.IsFenced,
-                $"no error after a lost lock: {write} to {this} was reported as stored");
-            write.SyncedMicros = write.IsInDoubt ? long.MaxValue : nowMicros;
+            write.IsAcknowledged = true;
+            NoteArrival(write, nowMicros);
         }
         by.Unsynced.Clear();
     }
@@ -113,26 +130,72 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         }
     }
 
-    /// <summary>A mount stalls with the delegation. What it has closed since a moment may be unsent.</summary>
-    public void DoubtWrites(Absences mount, long sinceMicros)
+    /// <summary>The kernel may write the page back through a descriptor that was open during a conflict.</summary>
+    public void NoteStore(FileWrite write)
+    {
+        write.IsStore = true;
+        write.DivertedTo ??= _conflictFiles.FindLast(copy => copy.Mount == write.By!.Mount);
+    }
+
+    /// <summary>A mount goes away with the delegation. What it has closed since a moment may be unsent.</summary>
+    public void DeferWrites(Absences mount, long sinceMicros)
     {
         foreach (FileWrite write in WritesOf(mount).Where(w => w.SyncedMicros >= sinceMicros))
         {
-            (write.IsInDoubt, write.SyncedMicros) = (true, long.MaxValue);
+            (write.IsLate, write.SyncedMicros) = (true, long.MaxValue);
         }
     }
 
-    /// <summary>A mount has lost a change, so it sends none of its buffered overwrites.</summary>
-    public void NoteStop(Absences mount)
+    /// <summary>The mount's late and buffered writes may go there, and so may those of its open descriptors.</summary>
+    public void NoteConflict(ConflictFile copy)
     {
-        foreach (FileWrite write in WritesOf(mount).Where(w => w.SyncedMicros == long.MaxValue))
+        _conflictFiles.Add(copy);
+        foreach (FileWrite write in WritesOf(copy.Mount).Where(w => w.SyncedMicros == long.MaxValue))
         {
-            write.MayBeCancelled = true;
+            write.DivertedTo ??= copy;
         }
     }
 
-    /// <summary>Refused writes are reported also to descriptors that are opened later.</summary>
-    public bool MayReportLoss(Absences mount) => WritesOf(mount).Any(w => w.IsInDoubt || w.MayBeCancelled);
+    /// <summary>A mount is back with an empty queue. Late writes without a conflict are now like others.</summary>
+    public void NoteDelivery(Absences mount, long nowMicros)
+    {
+        foreach (FileWrite write in WritesOf(mount).Where(w => w.IsLate))
+        {
+            write.IsLate = false;
+            tally.Add("late writes", write.IsUnsent ? 1 : 0);
+            write.IsUnsent &= write.DivertedTo is not null;
+            NoteArrival(write, nowMicros);
+        }
+    }
+
+    /// <summary>
+    /// A conflict file has only what somebody wrote, and each acknowledged write that was diverted or a later one.
+    /// </summary>
+    /// <param name="values">What it has in the record; of appends, all.</param>
+    public void CheckConflictFile(ConflictFile copy, int record, List<long> values)
+    {
+        List<FileWrite> writes = _writes[record];
+        SimulationException.Require(values.TrueForAll(value => writes.Exists(w => w.Value == value)),
+            $"data that nobody wrote is in record {record} of {copy.Path}");
+        List<FileWrite> shown = writes.FindAll(w => values.Contains(w.Value));
+        foreach (FileWrite write in writes.Where(w => w.DivertedTo == copy && w.IsAcknowledged && !w.IsStore))
+        {
+            bool isDiverted = write.BeganMicros > copy.ReportedMicros
+                ? write.By!.EndedMicros < copy.ReportedMicros : write.IsUnsent;
+            if (!isDiverted && write.EndedMicros > copy.ReportedMicros)
+            {
+                // Its open or its call has overlapped with the conflict.
+                continue;
+            }
+            // One that was sent in time is in the original, where another mount may have replaced it.
+            bool isThere = shown.Contains(write) || (discipline == Discipline.Appends ? !isDiverted
+                : shown.Exists(w => !w.Precedes(write) && (!isDiverted || w.By?.Mount == copy.Mount))
+                    || (!isDiverted && values is [0]));
+            SimulationException.Require(isThere,
+                $"a conflict file lacks {write}: it has {string.Join(' ', values)} in record {record}; {copy.Path}");
+            tally.Add("writes found in conflict files", shown.Contains(write) ? 1 : 0);
+        }
+    }
 
     /// <param name="value">0 also if the file ends before the record.</param>
     public void CheckRead(FileRead read, int record, long value)
@@ -144,10 +207,6 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             if (seen.IsFenced && seen.By!.Mount != read.By.Mount)
             {
                 problem = $"a write under a lost lock: {seen}";
-            }
-            else if (seen.IsRefused && seen.By!.Mount != read.By.Mount)
-            {
-                problem = $"a write that gave EROFS: {seen}";
             }
             else if (seen.WasMissed && seen.By!.Mount != read.By.Mount)
             {
@@ -190,6 +249,16 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
 
     public override string ToString() => $"file {number} ({discipline})";
 
+    private void NoteArrival(FileWrite write, long nowMicros)
+    {
+        if (write is { IsAcknowledged: true, IsLate: false, DivertedTo: null })
+        {
+            SimulationException.Require(!write.IsFenced,
+                $"no error after a lost lock: {write} to {this} was reported as stored");
+            write.SyncedMicros = nowMicros;
+        }
+    }
+
     private void NoteMissed(FileRead read, int record, long value)
     {
         if (read.Under is not { MayBeLost: false } held || !held.Covers(record))
@@ -216,7 +285,7 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             _ when read.TrustsPages && write.By?.Mount == read.By.Mount && read.BeganMicros < write.HiddenUntilMicros =>
                 null,
             _ when write.EndedMicros >= read.BeganMicros => null,
-            _ when !isSynced && (write.MayBeCancelled || write.By!.MayFail) => null,
+            _ when !isSynced && (write.DivertedTo is not null || write.By!.MayFail) => null,
             { Under: not null } when read.Under is { MayBeLost: false } held && held.Covers(record) => "under a lock",
             _ when write.By!.Mount == read.By.Mount => "on the writer's mount",
             _ => null,

@@ -3,6 +3,8 @@ namespace BfsSim.Mounts.Checks;
 /// <summary>A file, directory or symbolic link that a program has made.</summary>
 internal sealed class DriveNode
 {
+    private int _winners;
+
     /// <summary>The relay's identifier; 0 until a program has opened it.</summary>
     public ulong Id { get; set; }
 
@@ -13,6 +15,12 @@ internal sealed class DriveNode
 
     /// <summary>Of a directory, the only name in it.</summary>
     public NameHistory? Child { get; init; }
+
+    /// <summary>When an open of it first returned.</summary>
+    public long OpenedMicros { get; set; } = long.MaxValue;
+
+    /// <summary>An open with O_EXCL has succeeded. Only one may, and only if it began before any other ended.</summary>
+    public bool TryWin(long beganMicros) => ++_winners == 1 && beganMicros <= OpenedMicros;
 }
 
 /// <summary>

@@ -9,6 +9,9 @@ internal sealed record Opening(string Owner, Absences Mount, FileHistory File, l
     /// <summary>A mount that is back notices lost locks with its next heartbeat.</summary>
     private const long NoticeMicros = 15_000_000;
 
+    /// <summary>When open(2) returned.</summary>
+    public long EndedMicros { get; init; } = long.MaxValue;
+
     /// <summary>What was written through it since its last fsync.</summary>
     public List<FileWrite> Unsynced { get; } = [];
 
