@@ -6,7 +6,8 @@ public static partial class MutantList
     private const string CacheFiles = "BfsClient/Mount/Cache/", WriteBackFiles = "BfsClient/Mount/WriteBack/",
         VfsFiles = "BfsClient/Mount/Vfs/", FuseFiles = "BfsClient/Mount/Fuse/", ServiceFiles = "BfsReplica/Snfsd/";
 
-    private const string LockGuarantee = "using.md, Several machines", OpenGuarantee = "using.md, close-to-open";
+    private const string LockGuarantee = "using.md, Several machines", OpenGuarantee = "using.md, close-to-open",
+        KeptGuarantee = "client-cache.md, Power failures", ConflictGuarantee = "semantics.md, Conflicts";
 
     private static readonly Mutant[] _mounts =
     [
@@ -219,6 +220,23 @@ public static partial class MutantList
         {
             Test = "PartialHolderTests.A_local_lock_reaches_the_replicas_before_another_mount_has_the_file",
         },
+        new("undone-changes-not-noticed", "no operation executes while the replicas lack a mount's changes",
+            KeptGuarantee, $"{WriteBackFiles}DurableInvoker.cs", "Write(operation.Span, count, counted)",
+            "Write(operation.Span, kept.First, counted)"),
+        new("direct-change-not-durable", "a change outside the queue is durable before its reply", KeptGuarantee,
+            $"{WriteBackFiles}DurableInvoker.cs", "op is FileOp.Statfs or FileOp.Reserve",
+            "op != FileOp.CountChanges"),
+        new("impatient-recall", "a recall waits for 10 s of silence, not for 2 s", OpenGuarantee,
+            $"{ServiceFiles}Operations/RecallDeadline.cs", "now - heard >= SilenceNanos",
+            "now - recalled >= FixedNanos"),
+        new("conflicting-write-dropped", "a late write that conflicts goes to a conflict file", ConflictGuarantee,
+            $"{WriteBackFiles}ConflictResolver.cs", "if (change.Before.IsNameless)",
+            "if (change.Before.IsNameless || change.ChangesContent)"),
+        new("conflicting-name-dropped", "a late creation or rename that conflicts gets another name",
+            ConflictGuarantee, $"{WriteBackFiles}ConflictResolver.cs", "change.Target = place;",
+            "change.IsVoid = true;"),
+        new("unmount-saves-nothing", "an unmount saves its undelivered changes for the next mount", ConflictGuarantee,
+            $"{WriteBackFiles}LateDelivery.cs", "store?.Write(saved);", ""),
         new("eviction-does-not-fence", "the replicas refuse an evicted mount", "file-protocol.md",
             "BfsReplica/Snfsd/Sessions/EndedSessions.cs",
             "=> volume.Super.Evicted.Contains(client);", "=> client < 0;")
