@@ -13,10 +13,10 @@ internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func
     Action<TimeSpan, Action> after) : IRpcInvoker
 {
     /// <summary>
-    /// Longer than a holder usually takes. An operation that is still refused may be losing the race against new
-    /// grants, so it recalls all delegations, which suspends grants.
+    /// Longer than the replicas wait for a dead holder. An operation that is still refused may be losing the race
+    /// against new grants, so it recalls all delegations, which suspends grants.
     /// </summary>
-    private const long StarvedMicros = 3_000_000;
+    private const long StarvedMicros = (DelegationWire.SilenceSeconds + 1) * 1_000_000;
 
     /// <summary>Fewer retries in that time show slow replicas, not a race.</summary>
     private const int StarvedRetries = 3;
