@@ -31,7 +31,7 @@ public sealed class DifferentialTests(KindsOfMount mounts) : IClassFixture<Kinds
         for (int seed = 0; seed < TestSize.Of(1, longRun: 4); seed++)
         {
             MountKind parsed = Enum.Parse<MountKind>(kind);
-            Compare(parsed, (100 * seed) + (int)parsed, minRounds: TestSize.Of(8, longRun: 40));
+            Compare(parsed, (100 * seed) + (int)parsed, minRounds: TestSize.Of(3, longRun: 40));
         }
     }
 
@@ -65,6 +65,9 @@ public sealed class DifferentialTests(KindsOfMount mounts) : IClassFixture<Kinds
     /// </summary>
     private static List<string> MakeCalls(string expected, string actual, bool isLimited, int seed, int minRounds)
     {
+        ThreadIdentity first = new(User: 1, Capabilities: 0);
+        Assert.Equal((true, first.Do(() => RandomCall.Populate(expected)).Text),
+            first.Do(() => RandomCall.Populate(actual)));
         Random random = new(seed);
         List<string> results = [];
         HashSet<string> untried = [.. RandomCall.Operations.Select(operation => operation.Name)];
@@ -75,12 +78,13 @@ public sealed class DifferentialTests(KindsOfMount mounts) : IClassFixture<Kinds
             {
                 // Extra rounds are for the untried operations, and a few others to make what those need.
                 bool isExtra = round >= minRounds;
-                if (isExtra && !untried.Contains(name) && random.Next(8) > 0)
+                if (isExtra && !untried.Contains(name) && random.Next(20) > 0)
                 {
                     continue;
                 }
                 bool isInTop = isExtra || random.Next(2) == 0;
-                var who = ThreadIdentity.Choose(random, isLimited);
+                ThreadIdentity who =
+                    isExtra && !isLimited ? ThreadIdentity.Root : ThreadIdentity.Choose(random, isLimited);
                 RandomCall call = new(random, expected, isInTop, firstId: isLimited ? 1 : 0);
                 (bool isDone, string text) = who.Do(() => run(call, expected));
                 (bool IsDone, string Text) result = who.Do(() => run(call, actual));

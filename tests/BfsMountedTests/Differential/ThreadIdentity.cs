@@ -9,6 +9,8 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
 {
     private const uint AllCapabilities = 31;
 
+    public static ThreadIdentity Root => new(User: 0, AllCapabilities);
+
     /// <summary>_LINUX_CAPABILITY_VERSION_3, of the calling thread.</summary>
     private static uint[] Header => [0x20080522, 0];
 
@@ -25,7 +27,7 @@ internal readonly partial record struct ThreadIdentity(int User, uint Capabiliti
         int user = random.Next(4);
         if (user == 0)
         {
-            return new(user, AllCapabilities);
+            return Root;
         }
         return new(user, random.Next(2) == 0 ? 0 : (uint)random.Next(16));
     }
