@@ -281,6 +281,7 @@ public sealed class Relay : IDisposable
             null => $"the replicas did not answer within {_options.ConnectMillis / 1000} s",
             Errno.ENOENT when _options.Mount.Snapshot is { } name =>
                 $"the drive has no snapshot named '{name}'; bfs snapshot list shows those that it has",
+            Errno.EAGAIN => "the replicas have not taken all changes that an earlier mount saved; mount again",
             Errno.ENOTDIR => $"the drive has no directory {MountedPath}; make it first. Symbolic links do not count",
             Errno.ENOKEY => $"{MountedPath} is below an encrypted directory, for which this client has no grant",
             Errno.EPERM => $"you may not search the directories above {MountedPath} on the drive",

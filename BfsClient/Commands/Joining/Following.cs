@@ -27,6 +27,7 @@ internal sealed class Following(ClusterDirectory directory, ClusterConfig earlie
         {
             SetAside();
         }
+        ChangeFile.ForgetNumbers(directory);
         var installation = new Installation(directory);
         Array.ForEach(Directory.GetFiles(directory.Keys, ClientKeys), File.Delete);
         foreach ((string path, ClientId id) in KeptIn(_aside))

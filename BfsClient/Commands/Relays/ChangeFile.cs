@@ -48,6 +48,15 @@ internal sealed class ChangeFile(string path) : IChangeStore
         return own;
     }
 
+    /// <summary>For another cluster, whose counts do not say which of the saved changes have executed.</summary>
+    public static void ForgetNumbers(ClusterDirectory directory)
+    {
+        foreach (ChangeFile file in Owners(directory).Select(client => new ChangeFile(PathOf(directory, client))))
+        {
+            file.Write(SavedChanges.None with { Refused = [.. file.Earlier.Queued, .. file.Earlier.Refused] });
+        }
+    }
+
     public void Write(SavedChanges changes)
     {
         try

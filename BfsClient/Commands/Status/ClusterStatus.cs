@@ -50,7 +50,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>This machine's clients that have saved changes for their next mount.</summary>
     public IReadOnlyList<ClientId> Unsent { get; init; } = [];
 
-    /// <summary>Of this machine's mounts, the newest first. They name files, so the dashboard leaves them out.</summary>
+    /// <summary>Of local mounts, the newest first. They name files, so the dashboard leaves them out.</summary>
     public IReadOnlyList<ListedConflict> Conflicts { get; init; } = [];
 
     /// <summary>One result for each of <see cref="CheckNames.All"/>.</summary>

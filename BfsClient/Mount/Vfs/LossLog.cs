@@ -12,7 +12,7 @@ internal sealed class LossLog(Action<string> log)
     public void NoteResumption(int changes) => log($"sent {changes} changes that an earlier mount had saved");
 
     public void NoteStoreFailure(IOException failure) =>
-        log($"changes that the drive has not taken cannot be saved, and are lost if this mount ends: {failure.Message}");
+        log($"undelivered changes cannot be saved, and are lost if this mount ends: {failure.Message}");
 
     public void NoteRevocation() => log("this mount lost its delegation, because it was silent for "
         + $"{DelegationWire.SilenceSeconds} s or busy for {DelegationWire.RecallSeconds} s while another mount waited");

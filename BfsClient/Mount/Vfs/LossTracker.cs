@@ -58,7 +58,8 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
 
     public void OnConflict(Conflict conflict)
     {
-        if (conflict.Resolution == Resolution.Saved)
+        if (conflict.Resolution == Resolution.Saved
+            || (conflict.Resolution == Resolution.Skipped && conflict.File != default))
         {
             NoteLoss(conflict.File);
         }

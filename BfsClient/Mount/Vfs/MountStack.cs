@@ -186,15 +186,12 @@ internal sealed class MountStack
         _open.Find(file)?.Locked?.Locks.FindConflict(wanted);
 
     /// <summary>Starts the session, and delivers the changes that an earlier mount has saved.</summary>
-    /// <inheritdoc cref="MountSession.StartAsync" path="/returns"/>
+    /// <returns>EAGAIN if saved changes are left, else the result of <see cref="MountSession.StartAsync"/>.</returns>
     public async ValueTask<Errno> StartAsync()
     {
         Errno status = await _session.StartAsync();
-        if (status == Errno.Ok && _isLive)
-        {
-            await _queue.OpenAsync();
-        }
-        return status;
+        // Delivered later, they would overwrite what this mount does.
+        return status == Errno.Ok && _isLive && !await _queue.OpenAsync() ? Errno.EAGAIN : status;
     }
 
     /// <inheritdoc cref="MutationQueue.SaveUndelivered"/>

@@ -25,6 +25,9 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     /// <summary>A name is tried with a number behind it until it is free, so often.</summary>
     private const int MaxNumber = 1000;
 
+    /// <summary>All other changes wait for a copy. These clone 64 GiB of chunks, or 256 MiB of pages.</summary>
+    private const int MaxClones = 256;
+
     private readonly Dictionary<uint, KeyChain?> _keys = [];
     private readonly byte[] _operation = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
@@ -63,9 +66,16 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
         return null;
     }
 
-    /// <summary>Creates a conflict file with the content that a change builds on, as far as that still exists.</summary>
+    public async ValueTask<bool> ExistsAsync(LateChange change, FileHandle file) =>
+        await AskAsync(FileOp.GetAttr, change, file) == Errno.Ok;
+
+    public async ValueTask<FileHandle?> LookUpAsync(LateChange change, Place place) =>
+        await AskAsync(FileOp.Lookup, change, place.Directory, place.Name) == Errno.Ok ? Body.Attributes().Handle
+            : null;
+
+    /// <summary>Creates a conflict file with the content that a change builds on, as far as that exists.</summary>
     /// <returns>Null if no directory takes it.</returns>
-    public async ValueTask<(FileHandle File, Place Place)?> CreateCopyAsync(LateChange change)
+    public async ValueTask<(FileHandle File, Place Place, bool IsWhole)?> CreateCopyAsync(LateChange change)
     {
         while (await NextPlaceAsync(change) is { } place)
         {
@@ -77,8 +87,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
             if (await MutateAsync(create) == Errno.Ok)
             {
                 FileHandle copy = create.Result.Created.Handle;
-                await CopyContentAsync(change, copy);
-                return (copy, place);
+                return (copy, place, await CopyContentAsync(change, copy));
             }
         }
         return null;
@@ -97,7 +106,8 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
         List<string> names = [];
         foreach (PathStep step in path.Reverse())
         {
-            names.Add(step.Name.Length == 0 ? "..." : PrintableName.Of(await PlainNameAsync(change, step) ?? step.Name));
+            names.Add(step.Name.Length == 0 ? "..."
+                : PrintableName.Of(await PlainNameAsync(change, step) ?? step.Name));
         }
         return "/" + string.Join('/', names);
     }
@@ -166,30 +176,66 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
 
     /// <summary>
     /// Copies the bytes below the length that this mount knew. They are the present ones: the replicas keep no earlier
-    /// version. A large file would hold up all other changes, so its copy gets only what this mount has written.
+    /// version.
     /// </summary>
-    private async ValueTask CopyContentAsync(LateChange change, FileHandle copy)
+    /// <returns>Whether the copy has all of them.</returns>
+    private async ValueTask<bool> CopyContentAsync(LateChange change, FileHandle copy)
     {
         ulong size = Math.Min(change.Before.SizeBytes, change.NewSize ?? ulong.MaxValue);
-        bool isEncrypted = change.Before.Mark.Exists;
-        for (ulong offset = 0; offset < size && size <= BlockPrediction.MaxWrittenBytes;
-            offset += FileLimits.MaxTransferBytes)
+        return (size <= BlockPrediction.MaxWrittenBytes && await CopyPagesAsync(change, copy, size))
+            || (!change.Before.Mark.Exists && await CloneAsync(change, copy, size));
+    }
+
+    /// <summary>Ends at a chunk, which a Read does not return.</summary>
+    private async ValueTask<bool> CopyPagesAsync(LateChange change, FileHandle copy, ulong size)
+    {
+        ulong offset = 0;
+        while (offset < size && await ReadAsync(change, offset) == Errno.Ok)
         {
-            if (await ReadAsync(change, offset) != Errno.Ok)
-            {
-                return;
-            }
             int length = (int)Math.Min((ulong)_bodyBytes, size - offset);
-            if (isEncrypted && length < _bodyBytes)
+            if (change.Before.Mark.Exists && length < _bodyBytes)
             {
                 // A part of a block cannot be decrypted.
                 length -= length % EncryptedBlocks.StoredBytes;
             }
             if (length == 0 || await MutateAsync(WriteOf(change, copy, offset, _body.AsSpan(0, length))) != Errno.Ok)
             {
-                return;
+                break;
+            }
+            offset += (ulong)length;
+            if (length < FileLimits.MaxTransferBytes)
+            {
+                break;
             }
         }
+        return offset == size;
+    }
+
+    private async ValueTask<bool> CloneAsync(LateChange change, FileHandle copy, ulong size)
+    {
+        ulong offset = 0;
+        for (int i = 0; i < MaxClones && offset < size; i++)
+        {
+            if (await CloneNextAsync(change, copy, offset) != Errno.Ok
+                || BitConverter.ToUInt32(_body, _bodyBytes - sizeof(uint)) is not (> 0 and var copied))
+            {
+                break;
+            }
+            offset += copied;
+        }
+        AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, size, 0, 0);
+        return offset > size ? await MutateAsync(new SetAttrMutation(change.Credentials, copy, cut)) == Errno.Ok
+            : offset == size;
+    }
+
+    private ValueTask<Errno> CloneNextAsync(LateChange change, FileHandle copy, ulong offset)
+    {
+        WireWriter writer = Begin(FileOp.Clone, change, copy);
+        writer.U64(offset);
+        writer.Handle(change.File);
+        writer.U64(offset);
+        writer.U32(ChunkWire.MaxCloneBytes);
+        return InvokeAsync(writer.Length, readOnly: false);
     }
 
     private static OpaqueMutation WriteOf(LateChange change, FileHandle copy, ulong offset, ReadOnlySpan<byte> data)

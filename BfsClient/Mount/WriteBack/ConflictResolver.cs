@@ -9,7 +9,7 @@ internal enum Resolution
     /// <summary>It went to a conflict file.</summary>
     Diverted,
 
-    /// <summary>It had no data, and was left out.</summary>
+    /// <summary>It had no data, or was for a file without a name, and was left out.</summary>
     Skipped,
 
     /// <summary>No directory has taken it, so it is saved for the next mount.</summary>
@@ -27,9 +27,14 @@ internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, E
     /// <summary>The conflict file, if it takes the place of <see cref="File"/>; else zero.</summary>
     public FileHandle Copy { get; init; }
 
+    /// <summary>The conflict file lacks some of the content that the change builds on.</summary>
+    public bool IsPartial { get; init; }
+
     /// <summary>For the log and the status.</summary>
     public override string ToString() => Resolution switch
     {
+        Resolution.Diverted when IsPartial =>
+            $"{Path}: this machine's last writes are in {CopyPath}, without all of the content before them",
         Resolution.Diverted => $"{Path}: this machine's version is in {CopyPath}",
         Resolution.Skipped when Status is Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE or Errno.ENOTEMPTY =>
             $"{Path}: {Action} was skipped, because another machine had changed it",
@@ -42,6 +47,7 @@ internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, E
         FileOp.Unlink or FileOp.Rmdir => "its removal",
         FileOp.Rename => "a rename to this name",
         FileOp.Link => "a link under this name",
+        _ when File != default => "a write to this file, which has no name any more,",
         _ => "a change of its attributes",
     };
 }
@@ -68,8 +74,12 @@ internal sealed class ConflictResolver(ConflictFiles files)
         LateChange change = pending.Peek();
         if (change.Before.IsNameless)
         {
-            // A temporary file, which ends with its last descriptor.
+            // A temporary file, which ends with its last descriptor. Its program is told, if it still runs.
             change.IsVoid = true;
+            if (change is { IsSaved: false, ChangesContent: true } && status != Errno.ESTALE)
+            {
+                Conflicts.Post(await DescribeAsync(Resolution.Skipped, change, status, change.File));
+            }
         }
         else if (change.ChangesContent)
         {
@@ -112,6 +122,29 @@ internal sealed class ConflictResolver(ConflictFiles files)
             Follow(later, first, change.Target);
             Conflict conflict = await DescribeAsync(Resolution.Diverted, change, Errno.Ok, file: default);
             Conflicts.Post(conflict with { CopyPath = await files.PathOfAsync(change, change.Target) });
+        }
+    }
+
+    /// <summary>An earlier mount has executed these changes, and may not have saved the handles of new files.</summary>
+    public async ValueTask NoteExecutedEarlierAsync(IReadOnlyList<LateChange> executed, Queue<LateChange> later)
+    {
+        HashSet<FileHandle> needed = [.. later.SelectMany(next => next.Handles)];
+        foreach (LateChange change in executed)
+        {
+            if (change is not { IsSaved: true, IsCreation: true, IsVoid: false } || !needed.Contains(change.Created)
+                || await files.ExistsAsync(change, change.Created))
+            {
+                continue;
+            }
+            // Only the last change is sure to have left its name alone.
+            if (change == executed[^1] && await files.LookUpAsync(change, change.Target!) is { } created)
+            {
+                await NoteExecutedAsync(change, created, later);
+            }
+            else
+            {
+                KeepAllFiles(later);
+            }
         }
     }
 
@@ -162,21 +195,25 @@ internal sealed class ConflictResolver(ConflictFiles files)
     {
         LateChange change = pending.Peek();
         FileHandle file = change.File;
-        if (change.IsOnCopy || await files.CreateCopyAsync(change) is not var (copy, place))
+        if (change.Original is not null || await files.CreateCopyAsync(change) is not var (copy, place, isWhole))
         {
             await RefuseAsync(pending, file, status);
             return;
         }
         Conflict conflict = await DescribeAsync(Resolution.Diverted, change, status, file);
-        conflict = conflict with { Copy = copy, CopyPath = await files.PathOfAsync(change, place) };
-        foreach (LateChange next in pending)
+        string path = await files.PathOfAsync(change, place);
+        foreach (LateChange next in pending.Where(next => next.Redirect(file, copy)))
         {
-            next.IsOnCopy |= next.Redirect(file, copy);
+            next.Original = file;
         }
-        Conflicts.Post(conflict);
+        if (status is not (Errno.EOUTDATED or Errno.ESTALE))
+        {
+            KeepAllFiles(pending);
+        }
+        Conflicts.Post(conflict with { Copy = copy, CopyPath = path, IsPartial = !isWhole });
     }
 
-    /// <summary>Takes the changes of a file out, and those below it if it is a directory.</summary>
+    /// <summary>Takes the changes of a file and its new names out, and those below it if it is a directory.</summary>
     private async ValueTask RefuseAsync(Queue<LateChange> pending, FileHandle file, Errno status)
     {
         if (files.HasFailed)
@@ -184,30 +221,45 @@ internal sealed class ConflictResolver(ConflictFiles files)
             return;
         }
         LateChange change = pending.Peek();
-        Conflict conflict = await DescribeAsync(Resolution.Saved, change, status, file);
+        Conflict conflict = await DescribeAsync(Resolution.Saved, change, status, change.Original ?? file);
         change.Target = change.FirstTarget ?? change.Target;
         HashSet<FileHandle> missing = [file];
+        HashSet<Place?> names = [];
         foreach (LateChange next in pending.Where(next => !next.IsVoid))
         {
-            if (next == change || next.Handles.Any(missing.Contains))
+            if (!names.Remove(next.Source) && next != change && !next.Handles.Any(missing.Contains))
             {
-                Refused.Add(new LateChange(next.Encode(), next.BaseNanos)
-                {
-                    Path = next.Path,
-                    NeedsCopy = next.ChangesContent,
-                });
-                next.IsVoid = true;
-                if (next.IsCreation)
-                {
-                    missing.Add(next.Created);
-                }
+                names.Remove(next.Target);
+                continue;
+            }
+            Refused.Add(Postpone(next));
+            if (next.Target is not null)
+            {
+                names.Add(next.Target);
+            }
+            if (next.IsCreation)
+            {
+                missing.Add(next.Created);
             }
         }
-        if (change.Target is { } name)
-        {
-            Follow(pending, name, actual: null);
-        }
+        KeepAllFiles(pending);
         Conflicts.Post(conflict);
+    }
+
+    /// <summary>Voids a change, and returns one that overwrites nothing that this client does meanwhile.</summary>
+    private static LateChange Postpone(LateChange change)
+    {
+        LateChange postponed = new(change.Encode(), change.BaseNanos)
+        {
+            Path = change.Path,
+            NeedsCopy = change.ChangesContent,
+        };
+        if (change.Op == FileOp.Rename)
+        {
+            postponed.ForbidReplacing();
+        }
+        change.IsVoid = true;
+        return postponed;
     }
 
     private async ValueTask SkipAsync(Queue<LateChange> pending, Errno status)
@@ -233,7 +285,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
         }
     }
 
-    /// <summary>A file lacks a name that its program relies on, so any other name may be its last.</summary>
+    /// <summary>A file lacks a name or content that its program relies on, so any other may be the last copy.</summary>
     private static void KeepAllFiles(IEnumerable<LateChange> later)
     {
         foreach (LateChange next in later)

@@ -96,8 +96,8 @@ internal sealed class LateChange
     /// <summary>It must not reach its file, which this client may have changed since.</summary>
     public bool NeedsCopy { get; set; }
 
-    /// <summary>Its file is a conflict file.</summary>
-    public bool IsOnCopy { get; set; }
+    /// <summary>If its file is a conflict file: the one that it was for.</summary>
+    public FileHandle? Original { get; set; }
 
     /// <summary>Of a void change: its caller, who still waits.</summary>
     public AwaitedMutation? Awaited { get; init; }

@@ -47,6 +47,9 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
     /// <summary>Posted when the store has failed, so that changes are only in memory.</summary>
     public EventQueue<IOException> StoreFailures { get; } = new();
 
+    /// <summary>A delivery has ended early.</summary>
+    public bool HasPending => _pending.Count > 0;
+
     /// <summary>Delivers what earlier mounts of this client have saved, or what an earlier call has left.</summary>
     /// <returns>The replicas' count of this client's changes; null if they refuse.</returns>
     public async ValueTask<uint?> DeliverSavedAsync()
@@ -170,14 +173,22 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
         }
         uint count = BitConverter.ToUInt32(_body);
         // With any other count, these changes are of another history. Sending all of them can only add conflict files.
-        uint executed = count - _first <= _pending.Count - _unsent ? count - _first : 0;
-        for (; executed > 0; executed--)
+        bool isCounted = count - _first <= _pending.Count - _unsent;
+        List<LateChange> executed = [];
+        while (isCounted && executed.Count < count - _first)
         {
+            executed.Add(_pending.Dequeue());
             // Its result is unknown, and it must not execute twice.
-            _pending.Dequeue().Awaited?.Status = Errno.EIO;
+            executed[^1].Awaited?.Status = Errno.EIO;
         }
-        _first = count;
-        _unsent = 0;
+        bool isRenumbered = !isCounted || _unsent > 0;
+        (_first, _unsent) = (count, 0);
+        await conflicts.NoteExecutedEarlierAsync(executed, _pending);
+        if (isRenumbered && _hasSavedPending)
+        {
+            // Before they execute under their new numbers.
+            SaveOrReport();
+        }
         return Errno.Ok;
     }
 

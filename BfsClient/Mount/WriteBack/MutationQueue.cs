@@ -170,10 +170,12 @@ internal sealed class MutationQueue
     /// Asks the replicas for their count of this client's changes, and delivers what earlier mounts have saved. A
     /// delegation needs that count, which replicas before version 10 do not keep.
     /// </summary>
-    public async ValueTask OpenAsync()
+    /// <returns>Whether no saved change is left.</returns>
+    public async ValueTask<bool> OpenAsync()
     {
         BfsAssert.That(IsEmpty && _kept.IsEmpty);
         Restart(await _late.DeliverSavedAsync());
+        return !_late.HasPending;
     }
 
     /// <summary>

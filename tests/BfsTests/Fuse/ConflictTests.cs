@@ -199,6 +199,65 @@ public sealed class ConflictTests : IDisposable
         Assert.Equal(0, _holder.Store.Earlier.Count);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_save_that_finds_no_space_replaces_no_file(bool unmounts)
+    {
+        string text = new('m', 12_000);
+        CutOff();
+        _holders.Save(_holder, Home, "tmp", text);
+        Rename("tmp", "warm7");
+        ComeBack(unmounts, () =>
+        {
+            _holders.Save(Other, Home, "unrelated", "theirs");
+            LimitSpace(bytes: 1);
+        });
+        Assert.Equal("x", There("warm7"));
+
+        LimitSpace(bytes: 0);
+        CutOff();
+        ComeBack(unmounts: true, () => { });
+        Assert.Equal(("x", text), (There("warm7"), OnlyCopy()));
+
+        void LimitSpace(ulong bytes) =>
+            Drive[1].Succeed(Ops.SetQuota(FileHandle.Root, QuotaKind.Directory, 0, bytes, files: 0));
+    }
+
+    [Fact]
+    public void The_rename_of_a_refused_file_is_saved_with_it()
+    {
+        CutOff();
+        _holders.Save(_holder, Home, "tmp", "mine");
+        Rename("tmp", "notes");
+        ComeBack(unmounts: false, () =>
+        {
+            _holders.Save(Other, Home, "unrelated", "theirs");
+            Drive.Execute(from: null, new SealCommand(true).Encode(), readOnly: false);
+        });
+        Drive.Execute(from: null, new SealCommand(false).Encode(), readOnly: false);
+        CutOff();
+        ComeBack(unmounts: true, () => { });
+        Assert.Equal((null, "mine"), (There("tmp"), There("notes")));
+    }
+
+    [Fact]
+    public void The_conflict_file_of_a_large_file_has_the_content_before_the_write()
+    {
+        FileHandle file = Handle(_holder, "warm7");
+        OpenFile large = _holder.Open(file);
+        _holder.Write(large, 0, "first");
+        AttributeChange grow = new(SetAttrMask.Size, 0, 0, 0, SizeBytes: 3 << 20, 0, 0);
+        Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, file, grow, large)).Failed);
+        Assert.Equal(Errno.Ok, _holder.Fsync(large));
+        CutOff();
+        _holder.Write(large, 5, " mine");
+        Assert.Equal(Errno.Ok, _holder.Flush(large));
+        ComeBack(unmounts: false, () => _holders.Save(Other, Home, "warm7", "first their"));
+        Assert.StartsWith("first miner", OnlyCopy(), StringComparison.Ordinal);
+        Assert.False(_holder.Conflicts[0].IsPartial);
+    }
+
     [Fact]
     public void The_next_mount_repeats_no_change_whose_result_was_lost()
     {
@@ -209,6 +268,32 @@ public sealed class ConflictTests : IDisposable
         Drive[0].Advance(new BfsSim.SimRandom(1));
         ComeBack(unmounts: true, () => { });
         Assert.Equal(("x once", 0), (There("warm7"), _holder.Conflicts.Count));
+    }
+
+    [Fact]
+    public void A_mount_that_is_killed_while_it_sends_saved_changes_loses_and_repeats_none()
+    {
+        int steps = 0;
+        while (KillDelivery(steps))
+        {
+            steps++;
+        }
+        Assert.True(steps > 5);
+
+        static bool KillDelivery(int steps)
+        {
+            using ConflictTests test = new();
+            OpenFile log = test._holder.Open(test.Handle(test._holder, "warm6"), OpenMode.Write | OpenMode.Append);
+            test.CutOff();
+            test.Drive.Wait(test._holder.Files.WriteAsync(log, 1, " once"u8, false, appends: true));
+            test._holder.Flush(log);
+            test._holders.Save(test._holder, test.Home, "tmp", "mine");
+            test.Rename("tmp", "warm7");
+            bool wasSending = false;
+            test.ComeBack(unmounts: true, () => wasSending = test._holder.KillNextMount(steps));
+            Assert.Equal((steps, "mine", "x once"), (steps, test.There("warm7"), test.There("warm6")));
+            return wasSending;
+        }
     }
 
     [Fact]

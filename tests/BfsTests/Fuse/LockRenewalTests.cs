@@ -55,8 +55,10 @@ public sealed class LockRenewalTests : IDisposable
         Assert.Equal(Errno.Ok, Set(s_unlock));
         Latch written = new();
         EventPump.Serve(_mount.Files.Events.PageWriteBacks, _ => written.WaitAsync());
+        _drive[0].IsCutOff = true;
         Assert.Equal(Errno.EAGAIN, LockThere(s_first));
-        _drive.Idle(15);
+        Reconnect();
+        _drive.Idle(12);
         Errno early = LockThere(s_first);
         _mount.Write(_file, 0, "new");
         Errno synced = _mount.Fsync(_file);

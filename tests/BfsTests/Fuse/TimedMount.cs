@@ -73,6 +73,20 @@ internal sealed class TimedMount
     /// <summary>The next mount of its client.</summary>
     public TimedMount MountAgain() => new(this);
 
+    /// <summary>Starts another mount of its client, which dies after so many requests and results.</summary>
+    /// <returns>Whether it was still starting.</returns>
+    public bool KillNextMount(int steps)
+    {
+        _client.IsCutOff = true;
+        Task start = new MountStack(_client, _options, _drive.NowMicros, After, Log.Add).StartAsync().AsTask();
+        for (int i = 0; i < steps && !start.IsCompleted; i++)
+        {
+            _client.Advance(new BfsSim.SimRandom(1));
+        }
+        _client.Abandon();
+        return !start.IsCompleted;
+    }
+
     public TestKernel NewKernel() => new(Files, () => _drive.Idle(0.05), mounted: Stack.Mounted);
 
     /// <summary>Works until it has the delegation, if it asks for that.</summary>
