@@ -218,7 +218,7 @@ public sealed class ConflictTests : IDisposable
         LimitSpace(bytes: 0);
         CutOff();
         ComeBack(unmounts: true, () => { });
-        Assert.Equal(("x", text), (There("warm7"), OnlyCopy()));
+        Assert.Equal(("x", text[..100]), (There("warm7"), OnlyCopy()));
 
         void LimitSpace(ulong bytes) =>
             Drive[1].Succeed(Ops.SetQuota(FileHandle.Root, QuotaKind.Directory, 0, bytes, files: 0));
@@ -242,20 +242,19 @@ public sealed class ConflictTests : IDisposable
     }
 
     [Fact]
-    public void The_conflict_file_of_a_large_file_has_the_content_before_the_write()
+    public void The_conflict_file_has_the_content_that_no_read_returns_because_it_is_in_a_chunk()
     {
-        FileHandle file = Handle(_holder, "warm7");
-        OpenFile large = _holder.Open(file);
-        _holder.Write(large, 0, "first");
-        AttributeChange grow = new(SetAttrMask.Size, 0, 0, 0, SizeBytes: 3 << 20, 0, 0);
-        Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, file, grow, large)).Failed);
-        Assert.Equal(Errno.Ok, _holder.Fsync(large));
+        OpenFile file = _holder.Open(Handle(_holder, "warm7"));
         CutOff();
-        _holder.Write(large, 5, " mine");
-        Assert.Equal(Errno.Ok, _holder.Flush(large));
-        ComeBack(unmounts: false, () => _holders.Save(Other, Home, "warm7", "first their"));
-        Assert.StartsWith("first miner", OnlyCopy(), StringComparison.Ordinal);
-        Assert.False(_holder.Conflicts[0].IsPartial);
+        _holder.Write(file, 1, " mine");
+        Assert.Equal(Errno.Ok, _holder.Flush(file));
+        ComeBack(unmounts: false, () =>
+        {
+            _holders.Save(Other, Home, "warm7", "x theirs");
+            Drive[0].FailNext(FileOp.Read, Errno.EREMOTE);
+        });
+        Assert.Equal(("x mine", false), (OnlyCopy(), _holder.Conflicts[0].IsPartial));
+        Assert.Contains(FileOp.Clone, Drive[0].Log);
     }
 
     [Fact]

@@ -82,6 +82,7 @@ internal sealed class TimedMount
         for (int i = 0; i < steps && !start.IsCompleted; i++)
         {
             _client.Advance(new BfsSim.SimRandom(1));
+            _drive.Idle(0.02);
         }
         _client.Abandon();
         return !start.IsCompleted;
