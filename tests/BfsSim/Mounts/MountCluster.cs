@@ -7,6 +7,7 @@ using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsReplica.Snfsd;
+using BfsSim.Combined;
 using BfsSim.Mounts.Kernel;
 using BfsSim.Network;
 using BfsSim.Nodes;
@@ -24,13 +25,24 @@ internal sealed class MountCluster : IDisposable
     private ExceptionDispatchInfo? _failure;
 
     /// <param name="stallsPerMille">How often a thread of a mount's machine waits for milliseconds.</param>
+    /// <param name="linkMegabits">See <see cref="MountScenario.LinkMegabits"/>.</param>
     public MountCluster(SimOptions options, long driveBytes, IEnumerable<MountOptions> mounts, int stallsPerMille,
         EventQueue events, SimRandom random, CacheLimits? caches = null, DataLayout data = DataLayout.Pages,
-        bool hasKeys = false)
+        bool hasKeys = false, int[]? linkMegabits = null)
     {
         (_events, _random) = (events, random);
         Scheduler = NewScheduler(stallsPerMille: 0);
         Network = new VirtualNetwork(options, random.Fork(), events);
+        if (linkMegabits is [_, ..])
+        {
+            // Before the nodes exist: only then do they watch their links.
+            SlowLinks links = new(Network.Nodes, options.Replicas, events, Tally, lies: _ => false);
+            foreach ((int mount, int megabits) in linkMegabits.Index().Where(link => link.Item > 0))
+            {
+                links.LimitNode(options.Replicas + mount, megabits);
+            }
+            Network.Links = links;
+        }
         // The administrator evicts. The file service also takes snapshots only if an administrator could delete them.
         ClusterConfig config = options.BuildConfig(driveBytes);
         config = config with
@@ -61,6 +73,9 @@ internal sealed class MountCluster : IDisposable
     public ReplicaNode[] Replicas { get; }
 
     public MountNode[] Mounts { get; }
+
+    /// <summary>What the links have counted.</summary>
+    public Tally Tally { get; } = new();
 
     public ulong TraceHash => _hash.Value;
 

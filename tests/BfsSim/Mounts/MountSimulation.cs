@@ -1,6 +1,5 @@
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsSim.Combined;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 
@@ -44,20 +43,12 @@ internal sealed class MountSimulation : ISimulation
         _tree = new SharedTree(scenario, _events, _random.Fork());
         _snapshots = new SnapshotChecks(_tree);
         _cluster = new MountCluster(scenario.Cluster, scenario.DriveMegabytes << 20, scenario.Mounts,
-            scenario.StallsPerMille, _events, _random, scenario.Caches, scenario.Data, scenario.IsEncrypted);
+            scenario.StallsPerMille, _events, _random, scenario.Caches, scenario.Data, scenario.IsEncrypted,
+            scenario.LinkMegabits);
         (_scheduler, _mounts) = (_cluster.Scheduler, _cluster.Mounts);
         foreach (MountNode mount in _mounts)
         {
             mount.Reported = conflict => _scheduler.Spawn(NoteConflictAsync(mount, conflict));
-        }
-        if (scenario.LinkMegabits.Length > 0)
-        {
-            SlowLinks links = new(_cluster.Network.Nodes, _cluster.Replicas.Length, _events, _tree.Tally, _ => false);
-            foreach (MountNode mount in _mounts.Where(mount => scenario.LinkMegabits[mount.Index] > 0))
-            {
-                links.LimitNode(mount.Address, scenario.LinkMegabits[mount.Index]);
-            }
-            _cluster.Network.Links = links;
         }
         _tree.Tally.Add("runs with slow syncs",
             scenario.Cluster.SlowestDiskMicros == MountScenario.SlowSyncMicros ? 1 : 0);
@@ -205,6 +196,7 @@ internal sealed class MountSimulation : ISimulation
 
     private SimResult Summarise()
     {
+        _tree.Tally.Add(_cluster.Tally);
         foreach (MountNode mount in _mounts)
         {
             _tree.Tally.Add(mount.Summarise());
