@@ -60,9 +60,12 @@ public sealed partial class ClientPlaceTests : ClusterTest
         string both = Cluster.Mount("both", "--client", client, "-o", "subdir=c");
         Assert.Equal("b/c/x\n", Restored($"{both}/x"));
 
-        Cluster.Work(drive, "mv a moved; mkdir a; sync .");
+        Cluster.Work(drive, "mv a moved; sync .");
         Assert.Contains("may show another directory now", Cluster.Bfs("snapshot", "restore", "one", part).Error);
-        Assert.Equal("", Cluster.Work(drive, "ls a"));
+
+        Cluster.Work(drive, $"mkdir a; sync .; while [ -n \"$(ls '{part}')\" ]; do sleep 0.2; done");
+        Bfs("snapshot", "restore", "one", part);
+        Assert.Equal("x\ny\n", Cluster.Work(drive, "ls a"));
     }
 
     [Fact]
