@@ -17,7 +17,10 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
     private readonly ClientMembers _members = client.Members;
     private readonly LossDetector _losses = client.Losses;
 
-    /// <summary>Results of durable requests, held until it is known whether earlier requests were undone.</summary>
+    /// <summary>
+    /// Results of durable requests, held until it is known whether earlier requests were undone. Only a client that
+    /// listens to <see cref="OperationsLost"/> waits for that.
+    /// </summary>
     private readonly Queue<(long Issued, long Tag, byte[] Result)> _held = new();
 
     /// <summary>Per slot, a certificate that waits for the check of the members, and since when.</summary>
@@ -174,7 +177,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
                 _losses.Completed(slot.Serial, slot.Index, slot.Timestamp, digest, slot.VerifierOf(certificate));
                 ReportLoss();
             }
-            if (slot.Kind == RequestKind.Durable && !_losses.IsSettled)
+            if (slot.Kind == RequestKind.Durable && OperationsLost is not null && !_losses.IsSettled)
             {
                 _held.Enqueue((_losses.Issued, slot.Tag, slot.Result.ToArray()));
             }
