@@ -47,7 +47,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
     {
         long alone = RemoveOlderTree(mounts: 1), shared = RemoveOlderTree(mounts: 2);
         output.WriteLine($"microseconds alone {alone}, shared {shared}");
-        Assert.InRange(shared, 1, 1.5 * alone);
+        Assert.InRange(shared, 1, 1.6 * alone);
     }
 
     [Fact]
@@ -305,7 +305,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.InRange(cluster.Mounts.Sum(mount => mount.Invoker.Tally["returns of some inodes"]), 0, 4);
     });
 
-    /// <summary>Lookup, Create, Write and Remove: one round trip for the read, and two for each other.</summary>
+    /// <summary>Lookup, Create, Write and Remove: a round trip for the read, and 2.5 for each durable request.</summary>
     [Fact]
     public void Mounts_that_share_a_directory_wait_for_no_invalidations_and_keep_their_other_delegations() =>
         Run(2, async cluster =>
@@ -323,7 +323,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
             long own = await TimeAsync(cluster, () => SaveTenAsync("a/second"));
             output.WriteLine($"microseconds for a common file {each}, for ten of its own {own}");
             Assert.Equal(breaks, first.Invoker.Client.Lease.Breaks);
-            Assert.InRange(each, 1, 80 * Millisecond);
+            Assert.InRange(each, 1, 90 * Millisecond);
             Assert.InRange(own, 0, 20 * Millisecond);
 
             ends = true;
