@@ -81,7 +81,7 @@ public static partial class MutantList
             Test = "LostOperationsTests.A_request_that_is_executed_again_with_another_result_is_reported_as_lost",
         },
         new("loss-held", "a durable result waits until a loss is ruled out", "durability.md, After a power failure",
-            ClientRepliesFile, "slot.Kind == RequestKind.Durable && !_losses.IsSettled", "false")
+            ClientRepliesFile, "OperationsLost is not null && !_losses.IsSettled", "false")
         {
             Test = "LostOperationsTests.A_durable_request_waits_for_the_reply_to_one_that_was_executed_before_it",
         },
