@@ -53,9 +53,7 @@ internal sealed class AttributeOperations(Volume volume, HandleResolver handles,
         {
             return Errno.EINVAL;
         }
-        Errno status = wanted.Sets(SetAttrMask.Size) || !volume.Has(Feature.LateAttributes)
-            ? handles.ResolveToChange(handle, caller, out uint number)
-            : handles.Resolve(handle, out number);
+        Errno status = handles.ResolveToChange(handle, caller, out uint number);
         if (status == Errno.Ok)
         {
             status = Check(volume.GetInode(number), wanted, caller);

@@ -149,9 +149,6 @@ internal enum Feature
 
     /// <summary>A recall waits for a holder that keeps working; see <see cref="RecallDeadline"/>.</summary>
     PatientRecalls = 10,
-
-    /// <summary>A late change of mode, owner or times executes, because it destroys no data.</summary>
-    LateAttributes = 10,
 }
 
 /// <summary>

@@ -123,15 +123,17 @@ public sealed class ConflictTests : IDisposable
     }
 
     [Fact]
-    public void A_removal_of_a_changed_file_is_skipped_and_a_change_of_its_mode_executes()
+    public void The_removal_and_the_new_mode_of_a_changed_file_are_skipped()
     {
         FileHandle changed = Handle(_holder, "warm6");
+        uint before = Drive.AttributesOf(changed).Mode;
         CutOff();
-        AttributeChange mode = new(SetAttrMask.Mode, Mode: 0x180, 0, 0, 0, 0, 0);
+        AttributeChange mode = new(SetAttrMask.Mode, Mode: 0x1ff, 0, 0, 0, 0, 0);
         Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, changed, mode)).Failed);
         Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm6"u8)));
         ComeBack(unmounts: false, () => Rewrite(Other, "warm6", "theirs"));
-        Assert.Equal(("theirs", 0x180u), (There("warm6"), Drive.AttributesOf(changed).Mode & ModeBits.Permissions));
+        Assert.Equal(("theirs", before), (There("warm6"), Drive.AttributesOf(changed).Mode));
+        Assert.Equal(1, _holder.Log.Count("/home0/warm6: a change of its attributes was skipped"));
         Assert.Equal(1, _holder.Log.Count("/home0/warm6: its removal was skipped"));
     }
 
