@@ -126,7 +126,7 @@ public sealed class ConflictTests : IDisposable
     public void The_removal_and_the_new_mode_of_a_changed_file_are_skipped()
     {
         FileHandle changed = Handle(_holder, "warm6");
-        uint before = Drive.AttributesOf(changed).Mode;
+        uint before = _holder.Find("warm6", Home).Value.Mode;
         CutOff();
         AttributeChange mode = new(SetAttrMask.Mode, Mode: 0x1ff, 0, 0, 0, 0, 0);
         Assert.False(Drive.Wait(_holder.Files.SetAttrAsync(s_root, changed, mode)).Failed);
