@@ -305,7 +305,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.InRange(cluster.Mounts.Sum(mount => mount.Invoker.Tally["returns of some inodes"]), 0, 4);
     });
 
-    /// <summary>Lookup, Create, Write and Remove: a round trip for the read, and 2.5 for each durable request.</summary>
+    /// <summary>Lookup, Create, Write and Remove: a round trip for the read, and 2.5 for each change.</summary>
     [Fact]
     public void Mounts_that_share_a_directory_wait_for_no_invalidations_and_keep_their_other_delegations() =>
         Run(2, async cluster =>
