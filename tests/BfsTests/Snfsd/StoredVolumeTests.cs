@@ -49,8 +49,13 @@ public sealed class StoredVolumeTests
         FileHandle small = volume.Lookup(directory, "small").Handle;
         FileAttributes before = volume.GetAttr(small).Attributes();
         // The client that had the delegation is gone; the other one did not wait, and has files open.
+        volume.NextTime += 3_000_000_000;
         volume.Client = 1;
-        volume.Revoke();
+        for (int i = 0; i < 2 * DelegationWire.SilenceSeconds && volume.Recall().Status == Errno.EDELEGATED; i++)
+        {
+            volume.NextTime += RecallDeadline.MaxPollGapNanos;
+        }
+        Assert.Equal(Errno.Ok, volume.Recall().Status);
         Assert.Equal(Errno.Ok, volume.ReclaimOrphans().Status);
         Assert.Equal(Errno.Ok, volume.KeepOpen(small).Status);
         volume.Client = 0;
