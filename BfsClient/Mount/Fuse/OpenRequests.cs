@@ -148,7 +148,7 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
             return;
         }
         paths.Retries.End(request.Caller.Pid);
-        requests.ReplyStruct(request, OpenOutOf(outcome.Value));
+        requests.ReplyStruct(request, OpenOutOf(outcome.Value, isCreation: false));
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -179,8 +179,11 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
         {
             copyUps.NoteTmpFile(outcome.Value.Handle);
         }
-        CreateReply reply =
-            new() { Entry = encoder.EntryOf(outcome.Value.Attributes), Open = OpenOutOf(outcome.Value) };
+        CreateReply reply = new()
+        {
+            Entry = encoder.EntryOf(outcome.Value.Attributes),
+            Open = OpenOutOf(outcome.Value, isCreation: request.Opcode == FuseOpcode.Create),
+        };
         paths.Retries.End(request.Caller.Pid);
         requests.ReplyStruct(request, reply);
     }
@@ -203,7 +206,7 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
         return true;
     }
 
-    private FuseOpenOut OpenOutOf(OpenFile file)
+    private FuseOpenOut OpenOutOf(OpenFile file, bool isCreation)
     {
         bool pagesHold = kernel.Opened(file.Attributes, out bool attributesHold);
         file.DropsPages = !pagesHold;
@@ -212,8 +215,10 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
         {
             encoder.InvalidateAttributes(file.Handle);
         }
+        // The first write through the pages would cost a request for the file's capabilities.
+        bool onlyFills = isCreation && (file.Mode & OpenMode.Write) != 0;
         // An appender must not fill pages at the kernel's end of the file: another mount may have appended too.
-        file.BypassesPages = options.Strict || (MayBypassPages && (file.Appends || writers.AreActive(file)));
+        file.BypassesPages = options.Strict || (MayBypassPages && (onlyFills || file.Appends || writers.AreActive(file)));
         watch.NoteOpened(file);
         uint flags = file.BypassesPages ? FuseConstants.OpenDirectIo : 0;
         if (pagesHold && !options.Strict)

@@ -158,6 +158,17 @@ public sealed class OtherWriterTests : IDisposable
         Assert.Equal([6ul], _mount.Invalidations);
     }
 
+    [Theory]
+    [InlineData(0x41u, FuseConstants.OpenDirectIo)]
+    [InlineData(0x42u, 0u)]
+    public void A_creation_bypasses_the_pages_if_it_cannot_read(uint flags, uint expected)
+    {
+        (_, byte[] reply) = _mount.Kernel.Ask(FuseOpcode.Create, FuseConstants.RootId,
+            Bytes(new FuseCreateIn { Flags = flags, Mode = 0x81A4 }), Name("new"));
+        FuseOpenOut opened = MemoryMarshal.Read<FuseOpenOut>(reply.AsSpan(Marshal.SizeOf<FuseEntryOut>()));
+        Assert.Equal(expected, opened.OpenFlags & FuseConstants.OpenDirectIo);
+    }
+
     /// <summary>A lookup in the background has brought the new size into the mount's cache.</summary>
     private void AppendElsewhere(ulong file)
     {
