@@ -64,10 +64,11 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             }
         }
         LeaveOut([Fault.Cut, Fault.Slow, Fault.Mtu, Fault.Address, Fault.Nat, Fault.Power, Fault.Full, Fault.Names,
-            Fault.Tcp, Fault.Force], "root, and namespaces with veth devices", () => run.Options.Isolated);
+            Fault.Tcp, Fault.Force, Fault.Offline], "root, and namespaces with veth devices",
+            () => run.Options.Isolated);
         LeaveOut([Fault.Power, Fault.Full], "loop devices and ext4", () => Disk.IsPossible(run));
         LeaveOut([Fault.Fragment, Fault.Forge], "--data copies or coded", () => run.Options.HasChunks);
-        LeaveOut([Fault.Rescue, Fault.Visit, Fault.Forge], "a drive that is not encrypted",
+        LeaveOut([Fault.Rescue, Fault.Visit, Fault.Offline, Fault.Forge], "a drive that is not encrypted",
             () => !run.Options.IsEncrypted);
         LeaveOut([Fault.Rekey], "--encrypted", () => run.Options.IsEncrypted);
         LeaveOut([Fault.Slow], "tc and its tbf queue", () => Network.CanShape);

@@ -22,7 +22,7 @@ internal sealed record SoakOptions
           --seed N        chooses the faults and their order; default: random
           --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
                           primary kill stop pause cut power full relay recover watchdog
-                          replace add revoke evict visit config names restore wipe fragment forge transfer clock
+                          replace add revoke evict visit offline config names restore wipe fragment forge transfer clock
                           intruder lie slow mtu address tcp nat rotate set move invite join resize rekey
                           snapshot delete schedule revert fsck rescue
                           typo invalid second keys used mismatch timeout dry force

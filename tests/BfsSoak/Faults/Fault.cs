@@ -24,6 +24,9 @@ internal enum Fault
 
     /// <summary>Two confined clients join one after the other, and the second gets the first one's place.</summary>
     Visit,
+
+    /// <summary>A machine is cut off while it saves files, and another changes some of them.</summary>
+    Offline,
     Config,
     Names,
     Restore,
@@ -119,7 +122,7 @@ internal static class FaultRules
     public static bool HitsNoReplica(this Fault fault) => fault is Fault.Primary or Fault.Relay or Fault.Add
         or Fault.Revoke or Fault.Rotate or Fault.Set or Fault.Invite or Fault.Typo or Fault.Invalid or Fault.Keys
         or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Resize or Fault.Evict
-        or Fault.Transfer or Fault.Forge or Fault.Visit or Fault.Rekey || fault.UsesSnapshots();
+        or Fault.Transfer or Fault.Forge or Fault.Visit or Fault.Offline or Fault.Rekey || fault.UsesSnapshots();
 
     /// <summary>Whether the two may be in one episode. BFS promises nothing with more than f faulty replicas.</summary>
     public static bool CombinesWith(this Fault one, Fault other) =>
@@ -129,5 +132,6 @@ internal static class FaultRules
 
     private static bool Excludes(this Fault one, Fault other) => (one, other) is (Fault.Restore, Fault.Power)
         or (Fault.Lie, Fault.Intruder) or (Fault.Fragment, Fault.Fsck or Fault.Rescue)
-        or (Fault.Forge, Fault.Rescue) or (Fault.Visit, Fault.Revert);
+        or (Fault.Forge, Fault.Rescue) or (Fault.Visit, Fault.Revert)
+        or (Fault.Offline, Fault.Revert or Fault.Full or Fault.Clock);
 }

@@ -29,7 +29,8 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
     private readonly InvitationMistakes _invitations = new(run, cluster, clients);
     private readonly Inspections _inspections = new(run, cluster);
     private readonly Forgeries _forgeries = new(run, cluster, clients);
-    private readonly Visits _visits = new(run, cluster, clients);
+    private readonly Visits _visits = new(cluster, clients);
+    private readonly OfflineSaves _offline = new(run, cluster, clients);
     private readonly KeyChanges _keyChanges = new(run, clients);
     private readonly SnapshotFaults? _snapshots = snapshots is null ? null : new(run, cluster, clients, snapshots);
     private readonly Reversion? _reversion = snapshots is null ? null : new(run, clients, snapshots);
@@ -72,6 +73,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
             Fault.Revoke => clients.RevokeGuest() is { } revoked ? new ActiveFault(revoked) : null,
             Fault.Evict => clients.EvictGuest() is { } evicted ? new ActiveFault(evicted) : null,
             Fault.Visit => _visits.Receive(variant),
+            Fault.Offline => _offline.Leave(variant),
             Fault.Config => Misconfigure(targets, variant),
             Fault.Names => LoseName(targets[0]),
             Fault.Restore => RestoreOldDirectory(targets[0]),

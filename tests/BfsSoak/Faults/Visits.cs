@@ -7,7 +7,7 @@ namespace BfsSoak.Faults;
 /// Confined clients come and go by one invitation. Each must see its directory alone, with what the last one has
 /// written there, and must reuse that one's place. The second mounts twice with its key.
 /// </summary>
-internal sealed class Visits(Run run, Cluster cluster, Clients clients)
+internal sealed class Visits(Cluster cluster, Clients clients)
 {
     /// <summary>A <see cref="Listing"/> reads no file in a directory with such a name.</summary>
     private const string Top = "visitor.0";
@@ -49,10 +49,7 @@ internal sealed class Visits(Run run, Cluster cluster, Clients clients)
             ReadThroughSibling(client);
         }
         machine.Insist("unmount", client.MountPoint);
-        // A command that timed out may have taken effect.
-        run.Retry($"bfs client revoke {client.Id}", () =>
-            cluster.Administration.Try("client revoke", $"{client.Id}") is { Failed: true } failed
-                && !failed.Output.Contains("has been revoked", StringComparison.Ordinal) ? failed.Output : null);
+        clients.Revoke(client);
         return (client.Id, machine.Name);
     }
 

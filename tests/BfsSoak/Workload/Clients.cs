@@ -135,6 +135,11 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         return $"revoked client {mount.Client.Id} of mount {mount.Name}";
     }
 
+    /// <summary>Revokes a client that has unmounted. A command that timed out may have taken effect.</summary>
+    public void Revoke(Client client) => run.Retry($"bfs client revoke {client.Id}", () =>
+        cluster.Administration.Try("client revoke", $"{client.Id}") is { Failed: true } failed
+            && !failed.Output.Contains("has been revoked", StringComparison.Ordinal) ? failed.Output : null);
+
     /// <summary>Evicts a guest while it works, and checks the fence. <see cref="Remount"/> brings it back.</summary>
     /// <returns>What was done; null if there is no guest and no place for one.</returns>
     public string? EvictGuest()
