@@ -70,6 +70,7 @@ internal sealed class MountNode : SimNode
             PageBytes = Page.Bytes,
             MaxNodes = caches.KernelNodes,
             MaxDentries = caches.KernelNames,
+            WallNanos = () => HasRightDate ? Now.WallNanos : 0,
         };
         _session = new FuseSession(_stack.Files, kernel, session, kernel.IsKilled,
             action => After(TimeSpan.FromSeconds(1), action))
@@ -105,6 +106,9 @@ internal sealed class MountNode : SimNode
 
     /// <summary>A power failure now could undo changes that the replicas have confirmed to it.</summary>
     public bool HasVolatileChanges => IsFlushed && !_stack.Syncer.IsClean;
+
+    /// <summary>Readers of fresh files then bypass the pages, whose races the random programs are to meet.</summary>
+    public bool HasRightDate { get; set; }
 
     /// <summary>All that it has reported.</summary>
     public List<Conflict> Conflicts { get; } = [];

@@ -107,6 +107,10 @@ internal sealed class MountSimulation : ISimulation
         }
         if (_mounts.Length > 1)
         {
+            if (_random.PerMille(400))
+            {
+                await new Followers(_cluster, _tree, _random.Fork()).RunAsync();
+            }
             await new Outage(_cluster, _tree, _random.Fork()).RunAsync();
             await new Eviction(_mounts[0], _mounts[1], _tree, _cluster, _random.Fork()).RunAsync();
         }

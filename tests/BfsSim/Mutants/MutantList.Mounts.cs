@@ -24,20 +24,16 @@ public static partial class MutantList
             Test = "KernelPagesTests.Attributes_that_the_kernel_was_sent_do_not_replace_the_invalidation",
         },
         new("reply-raises-size", "an open file grows only after its padded page is gone", "client-cache.md",
-            $"{FuseFiles}KernelPages.cs", "WouldExtend(reply.Value) ?", "reply.Failed ?")
-        {
-            Test = "OtherWriterTests.A_reply_with_a_greater_size_waits_until_the_padded_page_is_gone",
-        },
+            $"{FuseFiles}KernelPages.cs", "WouldExtend(reply.Value) ?", "reply.Failed ?"),
         new("direct-write-keeps-pages", "pages that were read during a direct write are dropped", "client-cache.md",
             $"{FuseFiles}DataRequests.cs", "await pages.AfterDirectWriteAsync(file);", "")
         {
             Test = "OtherWriterTests.An_append_drops_the_pages_only_if_a_program_has_read_some_since_the_last",
         },
         new("shared-file-uses-pages", "a file that has another writer bypasses the kernel's pages", "client-cache.md",
-            $"{FuseFiles}OpenRequests.cs", "writers.AreActive(file)", "(writers.AreActive(file) && file.Appends)")
-        {
-            Test = "OtherWriterTests.An_open_bypasses_the_pages_while_another_mount_resizes_the_file",
-        },
+            $"{FuseFiles}OpenRequests.cs", "writers.AreActive(file)", "(writers.AreActive(file) && file.Appends)"),
+        new("extensions-overtake", "writes that extend a file execute in order", "client-cache.md",
+            $"{WriteBackFiles}WriteOrder.cs", "write.MinSizeBytes = SizeBefore(turn);", ""),
         new("overtaken-read", "a short read is repeated if the file has grown meanwhile", "client-cache.md",
             $"{FuseFiles}DataRequests.cs", "attempt == MaxReadAttempts", "attempt <= MaxReadAttempts")
         {

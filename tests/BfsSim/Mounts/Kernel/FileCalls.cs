@@ -21,17 +21,7 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         Inode inode = file.Inode;
         if (file.BypassesPages && !isSendfile)
         {
-            connection.Tally.Add("reads that bypassed the kernel's pages");
-            await inodes.Pages.WriteBackAsync(inode);
-            FuseReply reply = await connection.CallAsync(thread, FuseOpcode.Read, inode.Node, Bytes(new FuseReadIn
-            {
-                FileHandle = file.Handle,
-                Offset = (ulong)offset,
-                Size = (uint)count,
-                ReadFlags = FuseConstants.ReadLockOwner,
-            }));
-            inode.Stale |= Stale.Times;
-            return reply.Failed ? reply.Error : reply.Body;
+            return await ReadDirectlyAsync(thread, file, offset, count);
         }
         if (!isSendfile && await inodes.RefreshAsync(thread, inode, Stale.Size, file) is { Failed: true } refused)
         {
@@ -197,6 +187,36 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
                 return Errno.Ok;
             }
         }
+    }
+
+    /// <summary>One request after the other, until a reply is short (fuse_direct_io).</summary>
+    private async Task<Outcome<byte[]>> ReadDirectlyAsync(KernelThread thread, KernelFile file, long offset, int count)
+    {
+        connection.Tally.Add("reads that bypassed the kernel's pages");
+        await inodes.Pages.WriteBackAsync(file.Inode);
+        using MemoryStream data = new();
+        while (data.Length < count)
+        {
+            FuseReadIn read = new()
+            {
+                FileHandle = file.Handle,
+                Offset = (ulong)(offset + data.Length),
+                Size = (uint)Math.Min(count - data.Length, FuseConstants.MaxTransferBytes),
+                ReadFlags = FuseConstants.ReadLockOwner,
+            };
+            FuseReply reply = await connection.CallAsync(thread, FuseOpcode.Read, file.Inode.Node, Bytes(read));
+            file.Inode.Stale |= Stale.Times;
+            if (reply.Failed)
+            {
+                return reply.Error;
+            }
+            data.Write(reply.Body);
+            if (reply.Body.Length < read.Size)
+            {
+                break;
+            }
+        }
+        return data.ToArray();
     }
 
     private async Task<Outcome<Page>> FaultAsync(KernelThread thread, KernelFile file, long index)

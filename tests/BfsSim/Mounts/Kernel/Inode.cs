@@ -19,6 +19,7 @@ internal enum Stale
 internal enum OpenFlags : uint
 {
     ReadOnly = 0,
+    WriteOnly = 1,
     ReadWrite = 2,
     Create = 0x40,
     Exclusive = 0x80,
