@@ -25,6 +25,9 @@ internal static class DelegationWire
     /// </summary>
     public const FileOp Counted = (FileOp)0x8000;
 
+    /// <summary>The argument of a CountChanges that moves the count to unused numbers first.</summary>
+    public const byte NewNumbers = 1;
+
     /// <summary>A holder that has been recalled loses its delegation if it sends nothing for this long.</summary>
     public const int SilenceSeconds = 10;
 

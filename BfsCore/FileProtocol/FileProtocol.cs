@@ -479,7 +479,7 @@ public enum Errno
     ESTALE = 116,
     EDQUOT = 122,
 
-    /// <summary>Internal: the mount did not send a change, because an earlier one was lost.</summary>
+    /// <summary>Internal: the mount has held a late change back, because it could destroy data.</summary>
     ECANCELED = 125,
 
     /// <summary>The file is encrypted, and the operation lacks its key, or its newest one.</summary>

@@ -64,7 +64,7 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
             FileOp.ReleaseOrphan => sessions.ReleaseOrphan(ref reader, caller),
             FileOp.ReclaimOrphans => sessions.ReclaimOrphans(ref reader, caller),
             FileOp.CountChanges when volume.Has(Feature.CountedChanges) && !caller.IsWriteBack =>
-                sessions.CountChanges(caller, ref body),
+                sessions.CountChanges(ref reader, caller, ref body),
             FileOp.Statfs => quotas.Statfs(ref reader, ref body),
             FileOp.SetQuota when volume.Has(Feature.Quotas) => quotas.Set(ref reader, caller, ref body),
             FileOp.GetQuotas when volume.Has(Feature.Quotas) => quotas.Get(ref reader, caller, ref body),

@@ -99,7 +99,7 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
             return Errno.EROFS;
         }
         // A background sync leaves the drive's figures as its mount has cached them.
-        bool onlyCounts = op == FileOp.CountChanges && ChangeCounts.Exist(volume);
+        bool onlyCounts = op == FileOp.CountChanges && reader.Remaining == 0 && ChangeCounts.Exist(volume);
         return context.ReadOnly || router.IsKnownReadOnly(op) || onlyCounts
             ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
             : Mutate(op, ref reader, caller, context, ref body);

@@ -53,7 +53,7 @@ internal sealed class ChangeFile(string path) : IChangeStore
     {
         foreach (ChangeFile file in Owners(directory).Select(client => new ChangeFile(PathOf(directory, client))))
         {
-            file.Write(SavedChanges.None with { Refused = [.. file.Earlier.Queued, .. file.Earlier.Refused] });
+            file.Write(file.Earlier with { First = null });
         }
     }
 

@@ -38,6 +38,8 @@ internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, E
         Resolution.Diverted => $"{Path}: this machine's version is in {CopyPath}",
         Resolution.Skipped when Status is Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE or Errno.ENOTEMPTY =>
             $"{Path}: {Action} was skipped, because another machine had changed it",
+        Resolution.Skipped when Status is Errno.ECANCELED =>
+            $"{Path}: {Action} was skipped, because the file may have changed, or be the last copy",
         Resolution.Skipped => $"{Path}: {Action} was skipped, because the drive refused it ({Status})",
         _ => $"{Path}: the drive refused this machine's version ({Status}); it is saved, and the next mount sends it",
     };
@@ -148,6 +150,19 @@ internal sealed class ConflictResolver(ConflictFiles files)
         }
     }
 
+    /// <summary>
+    /// These changes may have executed, and another machine may have used this client's key since. So they may only add
+    /// files and names.
+    /// </summary>
+    public static void HoldBackUncertain(IEnumerable<LateChange> changes)
+    {
+        KeepAllFiles(changes);
+        foreach (LateChange change in changes)
+        {
+            change.IsHeldBack |= change.File != default && change.Op != FileOp.Link;
+        }
+    }
+
     /// <summary>A rename to a new name can conflict only with its source.</summary>
     private static bool HasLostSource(LateChange change, Errno status) =>
         change is { Op: FileOp.Rename, FirstTarget: not null } && status is Errno.EOUTDATED;
@@ -252,7 +267,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
         LateChange postponed = new(change.Encode(), change.BaseNanos)
         {
             Path = change.Path,
-            NeedsCopy = change.ChangesContent,
+            IsHeldBack = change.IsHeldBack || change.ChangesContent,
         };
         if (change.Op == FileOp.Rename)
         {
@@ -290,7 +305,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
     {
         foreach (LateChange next in later)
         {
-            next.IsVoid |= next.IsRemoval;
+            next.IsHeldBack |= next.IsRemoval;
             if (next.Op == FileOp.Rename)
             {
                 next.ForbidReplacing();

@@ -93,8 +93,11 @@ internal sealed class LateChange
     /// <summary>It was acknowledged by an earlier mount, whose reserved inodes are gone.</summary>
     public bool IsSaved { get; private set; }
 
-    /// <summary>It must not reach its file, which this client may have changed since.</summary>
-    public bool NeedsCopy { get; set; }
+    /// <summary>
+    /// It counts as a conflict without being sent. It could destroy the last copy of a file, or what this client has
+    /// changed since, which the replicas do not take for a conflict.
+    /// </summary>
+    public bool IsHeldBack { get; set; }
 
     /// <summary>If its file is a conflict file: the one that it was for.</summary>
     public FileHandle? Original { get; set; }
@@ -173,7 +176,7 @@ internal sealed class LateChange
             return false;
         }
         File = to;
-        NeedsCopy = false;
+        IsHeldBack = false;
         _fence = default;
         if (Op == FileOp.WriteBlocks)
         {

@@ -29,7 +29,7 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
     private readonly byte[] _operation = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
     private readonly Queue<LateChange> _pending = new();
-    private uint _first;
+    private uint? _first;
     private bool _hasLoaded;
 
     // So many of the last pending changes were never sent with their present numbers.
@@ -166,37 +166,68 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
     /// <summary>Asks for the replicas' count, and drops the changes that it includes.</summary>
     private async ValueTask<Errno> SkipExecutedAsync()
     {
+        int numbered = _pending.Count - _unsent;
+        if (_first is null || numbered == 0)
+        {
+            return await RenumberAsync();
+        }
         Errno status = (await InvokeAsync(self.Encode(FileOp.CountChanges))).Status;
         if (status != Errno.Ok)
         {
             return status;
         }
         uint count = BitConverter.ToUInt32(_body);
-        // With any other count, these changes are of another history. Sending all of them can only add conflict files.
-        bool isCounted = count - _first <= _pending.Count - _unsent;
+        if (count - _first > numbered)
+        {
+            return await RenumberAsync();
+        }
         List<LateChange> executed = [];
-        while (isCounted && executed.Count < count - _first)
+        while (executed.Count < count - _first)
         {
             executed.Add(_pending.Dequeue());
             // Its result is unknown, and it must not execute twice.
             executed[^1].Awaited?.Status = Errno.EIO;
         }
-        bool isRenumbered = !isCounted || _unsent > 0;
-        (_first, _unsent) = (count, 0);
+        _first = count;
         await conflicts.NoteExecutedEarlierAsync(executed, _pending);
-        if (isRenumbered && _hasSavedPending)
+        if (_unsent > 0)
         {
-            // Before they execute under their new numbers.
-            SaveOrReport();
+            NumberFrom(count);
         }
         return Errno.Ok;
     }
 
+    /// <summary>
+    /// Moves the count to numbers that no other mount has used, so that one with the same key on another machine does
+    /// not take this mount's changes for its own.
+    /// </summary>
+    private async ValueTask<Errno> RenumberAsync()
+    {
+        byte[] request = [.. self.Encode(FileOp.CountChanges), DelegationWire.NewNumbers];
+        Errno status = (await InvokeAsync(request)).Status;
+        if (status == Errno.Ok)
+        {
+            ConflictResolver.HoldBackUncertain(_pending.SkipLast(_unsent).Where(change => change.IsSaved));
+            NumberFrom(BitConverter.ToUInt32(_body));
+        }
+        return status;
+    }
+
+    private void NumberFrom(uint count)
+    {
+        (_first, _unsent) = (count, 0);
+        if (_hasSavedPending)
+        {
+            // Before they execute under their new numbers.
+            SaveOrReport();
+        }
+    }
+
     private async ValueTask<Errno> DeliverNextAsync()
     {
-        if (_pending.Peek() is { NeedsCopy: true, IsVoid: false })
+        if (_pending.Peek() is { IsHeldBack: true, IsVoid: false } held)
         {
-            return await conflicts.ResolveAsync(_pending, Errno.EOUTDATED);
+            return await conflicts.ResolveAsync(_pending, held.ChangesContent ? Errno.EOUTDATED : Errno.ECANCELED);
         }
         (int count, int bytes) = EncodeNext();
         InvokeResult result = await InvokeAsync(_operation.AsMemory(0, bytes));
@@ -226,7 +257,7 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
         foreach (LateChange change in _pending.Take(FileLimits.MaxChanges))
         {
             EncodedChange encoded = change.Encode();
-            if (count > 0 && (change.NeedsCopy || change.BaseNanos != baseNanos
+            if (count > 0 && (change is { IsHeldBack: true, IsVoid: false } || change.BaseNanos != baseNanos
                 || CountedOperation.ChangeHeadBytes + encoded.Operation.Length > writer.Remaining))
             {
                 break;
@@ -245,7 +276,7 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
                 break;
             }
         }
-        CountedOperation.WriteBatchHead(_operation, self, _first, mayFail, baseNanos);
+        CountedOperation.WriteBatchHead(_operation, self, _first!.Value, mayFail, baseNanos);
         return (count, writer.Length);
     }
 

@@ -20,11 +20,13 @@ internal interface IChangeStore
 /// Changes that a mount has acknowledged and could not deliver (docs/reference/configuration.md, "Files"). They are as
 /// the replicas would get them, so those of encrypted directories have only ciphertext.
 /// </summary>
-/// <param name="First">The number of the first of <paramref name="Queued"/>. Some may have executed.</param>
+/// <param name="First">
+/// The number of the first of <paramref name="Queued"/>, some of which may have executed; null if it is unknown.
+/// </param>
 /// <param name="Refused">Those without a number, such as changes that no directory has taken.</param>
-internal sealed record SavedChanges(uint First, SavedChange[] Queued, SavedChange[] Refused)
+internal sealed record SavedChanges(uint? First, SavedChange[] Queued, SavedChange[] Refused)
 {
-    public static SavedChanges None { get; } = new(0, [], []);
+    public static SavedChanges None { get; } = new(null, [], []);
 
     /// <exception cref="JsonException">The content is damaged.</exception>
     public static SavedChanges Parse(byte[] content) =>
@@ -39,11 +41,11 @@ internal sealed record SavedChanges(uint First, SavedChange[] Queued, SavedChang
 
 /// <summary>The stored form of a <see cref="LateChange"/>.</summary>
 internal sealed record SavedChange(byte[] Operation, long TimeNanos, long BaseNanos, ulong Created, ulong SizeBytes,
-    EncryptionMark Mark, bool IsNameless, SavedStep[] Path, bool NeedsCopy)
+    EncryptionMark Mark, bool IsNameless, SavedStep[] Path, bool IsHeldBack)
 {
     public static SavedChange Of(LateChange change) => new(change.Encode().Operation.ToArray(), change.TimeNanos,
         change.BaseNanos, change.Created.Packed, change.Before.SizeBytes, change.Before.Mark, change.Before.IsNameless,
-        [.. change.Path.Select(step => new SavedStep(step.Directory.Packed, step.Mark, step.Name))], change.NeedsCopy);
+        [.. change.Path.Select(step => new SavedStep(step.Directory.Packed, step.Mark, step.Name))], change.IsHeldBack);
 
     public LateChange Load()
     {
@@ -51,7 +53,7 @@ internal sealed record SavedChange(byte[] Operation, long TimeNanos, long BaseNa
         LateChange change = new(new EncodedChange(TimeNanos, FileHandle.Unpack(Created), Operation, before), BaseNanos)
         {
             Path = [.. Path.Select(step => new PathStep(FileHandle.Unpack(step.Directory), step.Mark, step.Name))],
-            NeedsCopy = NeedsCopy,
+            IsHeldBack = IsHeldBack,
         };
         change.MarkSaved();
         return change;

@@ -66,7 +66,7 @@ internal sealed class SessionOperations(Volume volume, HandleResolver handles, I
     }
 
     /// <summary>A mount asks before its first counted change, so this sets up the counts.</summary>
-    public Errno CountChanges(scoped in Caller caller, ref WireWriter body)
+    public Errno CountChanges(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         if (!ChangeCounts.Exist(volume))
         {
@@ -75,6 +75,10 @@ internal sealed class SessionOperations(Volume volume, HandleResolver handles, I
                 return Errno.ENOSPC;
             }
             ChangeCounts.Add(volume, caller.Client, 0);
+        }
+        if (reader.Remaining > 0 && reader.U8() == DelegationWire.NewNumbers)
+        {
+            ChangeCounts.SkipToNewNumbers(volume, caller.Client);
         }
         body.U32(ChangeCounts.Of(volume, caller.Client));
         return Errno.Ok;

@@ -22,7 +22,7 @@ internal sealed class EndedSessions(ClusterConfig config, Volume volume, BlockRe
     /// <summary>Clears a place for another client, which is fenced if orphans are left.</summary>
     public void Forget(int client, in ExecutionContext context)
     {
-        ChangeCounts.BeginAnotherClient(volume, client);
+        ChangeCounts.SkipToNewNumbers(volume, client);
         volume.ChangeSuper().Reclaimed.Remove(client);
         Release(client, context);
         if (volume.Super.Reclaimed.Contains(client))

@@ -19,10 +19,9 @@ internal static class ChangeCounts
         MemoryMarshal.Cast<byte, uint>(Annex.Change(volume, AnnexPage.ChangeCounts))[client] += changes;
 
     /// <summary>
-    /// A place is reused. Its count skips more changes than a mount can save, so that its former client does not take
-    /// another one's changes for its own if it gets the place back.
+    /// Skips more changes than a mount can save, so that no earlier mount takes later changes for its own.
     /// </summary>
-    public static void BeginAnotherClient(Volume volume, int client)
+    public static void SkipToNewNumbers(Volume volume, int client)
     {
         if (Exist(volume))
         {

@@ -204,18 +204,20 @@ public sealed class ConflictTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_save_that_finds_no_space_replaces_no_file(bool unmounts)
+    public void A_save_that_finds_no_space_replaces_and_removes_no_file(bool unmounts)
     {
         string text = new('m', 12_000);
         CutOff();
         _holders.Save(_holder, Home, "tmp", text);
         Rename("tmp", "warm7");
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm6"u8)));
         ComeBack(unmounts, () =>
         {
             _holders.Save(Other, Home, "unrelated", "theirs");
             LimitSpace(bytes: 1);
         });
-        Assert.Equal("x", There("warm7"));
+        Assert.Equal(("x", "x"), (There("warm7"), There("warm6")));
+        Assert.Equal(1, _holder.Log.Count("/home0/warm6: its removal was skipped"));
 
         LimitSpace(bytes: 0);
         CutOff();
@@ -269,6 +271,50 @@ public sealed class ConflictTests : IDisposable
         Drive[0].Advance(new BfsSim.SimRandom(1));
         ComeBack(unmounts: true, () => { });
         Assert.Equal(("x once", 0), (There("warm7"), _holder.Conflicts.Count));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(2)]
+    public void A_mount_with_the_same_key_on_another_machine_costs_neither_side_a_change(int queued)
+    {
+        Assert.Equal(Errno.Ok, _holder.FsyncDirectory(Home));
+        CutOff();
+        Rewrite(_holder, "warm7", "mine");
+        _holders.Save(_holder, Home, "tmp", "my save");
+        Rename("tmp", "warm6");
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm5"u8)));
+        _holders.Save(_holder, Home, "new", "new");
+        ComeBack(unmounts: true, () =>
+        {
+            Drive[0].Reconnect();
+            TimedMount twin = _holder.MountElsewhere();
+            Array.ForEach(["warm5", "warm6", "warm7"], name => _holders.Save(twin, Home, name, "twin"));
+            for (int i = 0; twin.Mutator.Predicted < queued; i++)
+            {
+                _holders.Save(twin, Home, $"more{i}", "twin");
+            }
+            Assert.Equal(Errno.Ok, twin.FsyncDirectory(Home));
+            Drive[0].IsCutOff = true;
+            Assert.Equal(0, twin.EndOffline());
+        });
+        Assert.Equal(["twin", "twin", "twin", "new"], new[] { "warm5", "warm6", "warm7", "new" }.Select(There));
+        Assert.Equal(["mine", "my save"],
+            _holder.Conflicts.Where(one => one.Resolution == Resolution.Diverted).Select(one => At(one.CopyPath)));
+        Assert.Equal(1, _holder.Log.Count("/home0/warm5: its removal was skipped"));
+    }
+
+    [Fact]
+    public void Saved_changes_whose_numbers_are_unknown_replace_nothing_if_they_have_executed()
+    {
+        _holders.Save(_holder, Home, "warm7", "old");
+        CutOff();
+        Rename("warm7", "backup");
+        _holders.Save(_holder, Home, "warm7", "new");
+        Drive.Idle(0.02);
+        Drive[0].Advance(new BfsSim.SimRandom(1));
+        ComeBack(unmounts: true, () => _holder.Store.Write(_holder.Store.Earlier with { First = null }));
+        Assert.Equal(("old", "new"), (There("backup"), There("warm7")));
     }
 
     [Fact]

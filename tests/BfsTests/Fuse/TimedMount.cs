@@ -41,12 +41,12 @@ internal sealed class TimedMount
         Stack = Start();
     }
 
-    private TimedMount(TimedMount earlier)
+    private TimedMount(TimedMount earlier, MemoryChangeStore store)
     {
         _drive = earlier._drive;
         _client = earlier._client;
-        Store = earlier.Store;
-        _options = earlier._options;
+        Store = store;
+        _options = earlier._options with { ChangeStore = store };
         Stack = Start();
     }
 
@@ -71,7 +71,10 @@ internal sealed class TimedMount
     }
 
     /// <summary>The next mount of its client.</summary>
-    public TimedMount MountAgain() => new(this);
+    public TimedMount MountAgain() => new(this, Store);
+
+    /// <summary>A mount with its key on another machine.</summary>
+    public TimedMount MountElsewhere() => new(this, new MemoryChangeStore());
 
     /// <summary>Starts another mount of its client, which dies after so many requests and results.</summary>
     /// <returns>Whether it was still starting.</returns>

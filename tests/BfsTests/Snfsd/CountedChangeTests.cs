@@ -42,6 +42,17 @@ public sealed class CountedChangeTests : IDisposable
     }
 
     [Fact]
+    public void New_numbers_lie_beyond_all_that_an_earlier_mount_can_have_saved()
+    {
+        Count(_drive.Own);
+        Send(0, 0, "a");
+        uint first = Count(_drive.Own, DelegationWire.NewNumbers);
+        Assert.InRange(first, 1u << 22, 1u << 23);
+        Assert.Equal([Errno.EOUTOFTURN, Errno.Ok], new[] { Send(1, 0, "b"), Send(first, 0, "b") });
+        Assert.Equal((first + 1, 0u), (Count(_drive.Own), Count(_drive.Other)));
+    }
+
+    [Fact]
     public void Version_9_knows_no_counts()
     {
         _drive.Version = 9;
@@ -49,8 +60,8 @@ public sealed class CountedChangeTests : IDisposable
             (Ops.StatusOf(_drive.Own.Execute(Ops.Of(FileOp.CountChanges, []))), Send(0, 0, "a")));
     }
 
-    private static uint Count(DriveClient client) =>
-        BitConverter.ToUInt32(client.Succeed(Ops.Of(FileOp.CountChanges, [])));
+    private static uint Count(DriveClient client, params byte[] arguments) =>
+        BitConverter.ToUInt32(client.Succeed(Ops.Of(FileOp.CountChanges, arguments)));
 
     /// <summary>A late batch that makes directories.</summary>
     private Errno Send(uint first, ulong mayFail, params string[] names)
