@@ -28,18 +28,21 @@ internal sealed class Followers(MountCluster cluster, SharedTree tree, SimRandom
         KernelFile file = await OpenAsync(files,
             OpenFlags.Create | OpenFlags.Exclusive | random.Choose(OpenFlags.WriteOnly, OpenFlags.ReadWrite));
         await WriteAsync(files, file, 0, Page.Bytes);
-        Reader.HasRightDate = true;
         switch (random.Below(3))
         {
             case 0:
                 await CloseAsync(files, file);
+                // The kernel then takes as long to drop the pages as it does for a large log.
+                Reader.Kernel.Scheduler.IsOverloaded = true;
                 await ReadBesideAsync(AppendLinesAsync, FollowAsync, Reader, Reader, Reader);
+                Reader.Kernel.Scheduler.IsOverloaded = false;
                 break;
             case 1:
                 await ReadBesideAsync(() => DownloadAsync(files, file), FollowAsync, Reader, Reader, Writer);
                 break;
             default:
                 await CloseAsync(files, file);
+                Reader.HasRightDate = true;
                 await ReadBesideAsync(RewriteAsync, ReadAgainAndAgainAsync, Reader, Reader, Reader);
                 break;
         }
