@@ -88,13 +88,9 @@ public sealed class Relay : IDisposable
     /// </summary>
     public MountResult Mount()
     {
-        // Awaiters must resume on this thread, inside the event that completes their operation.
-        SynchronizationContext.SetSynchronizationContext(null);
-        string error = Connect();
-        if (error.Length > 0)
+        if (Connect() is { Succeeded: false } failure)
         {
-            // Of the changes that an earlier mount has saved, some may have arrived.
-            return SaveChanges(new MountResult(error));
+            return failure;
         }
         if (OperatingSystem.IsWindows())
         {
@@ -113,13 +109,23 @@ public sealed class Relay : IDisposable
                     Inform ?? (_ => { }))
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
-        error = _front.Start();
+        string error = _front.Start();
         RunWhile(() => error.Length == 0 && _front is { IsServing: true, IsUsable: false });
         if (error.Length > 0 || _front.IsUsable)
         {
             return new MountResult(error);
         }
         return new(_front.Failure.Length > 0 ? _front.Failure : "the drive was unmounted before it could be used");
+    }
+
+    /// <summary>The first step of <see cref="Mount"/>: begins a session, and sends the saved changes.</summary>
+    internal MountResult Connect()
+    {
+        // Awaiters must resume on this thread, inside the event that completes their operation.
+        SynchronizationContext.SetSynchronizationContext(null);
+        MountResult result = new(StartSession());
+        // Of the changes that an earlier mount has saved, some may have arrived.
+        return result.Succeeded ? result : SaveChanges(result);
     }
 
     /// <summary>For a drive of a cluster, between <see cref="Mount"/> and <see cref="Run"/>.</summary>
@@ -270,7 +276,7 @@ public sealed class Relay : IDisposable
         $"/{_options.Rights?.Subdirectory}/{_options.Mount.Subdirectory}".Replace("//", "/", StringComparison.Ordinal)
             .TrimEnd('/');
 
-    private string Connect()
+    private string StartSession()
     {
         Errno? status = null;
         NoteStatus(_stack.StartAsync());

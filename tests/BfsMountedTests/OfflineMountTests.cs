@@ -70,9 +70,12 @@ public sealed class OfflineMountTests : ClusterTest
 
         Bfs("cluster", "start");
         Assert.Contains("has saved changes", Words(Cluster.Bfs("status").Output));
-        Bfs("mount", drive);
-        Assert.Equal("unsent of public\nunsent of secret\n", Cluster.Work(drive, "cat public private/secret"));
+        Bfs("mount", drive, "--client", $"{Limits.FirstClientId + 1}");
+        Assert.Equal("unsent of public\n", Cluster.Work(drive, "cat public"));
         Assert.False(File.Exists(file));
+        Bfs("unmount", drive);
+        Bfs("mount", drive);
+        Assert.Equal("unsent of secret\n", Cluster.Work(drive, "cat private/secret"));
         Assert.Equal(0, Cluster.Status().GetProperty("conflicts").GetArrayLength());
     }
 

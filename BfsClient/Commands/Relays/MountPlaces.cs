@@ -29,14 +29,15 @@ internal sealed class MountPlaces(ClusterDirectory directory, ClusterConfig know
     }
 
     /// <param name="addPlace">Gets how many places were in use, and returns the members with another.</param>
-    public (ClientId Client, ProcessLock Held) TakeAny(Func<int, ClusterConfig> addPlace)
+    /// <param name="isLive">False for the mount of a snapshot, which does not send its own client's changes.</param>
+    public (ClientId Client, ProcessLock Held) TakeAny(Func<int, ClusterConfig> addPlace, bool isLive)
     {
         while (true)
         {
             ClientInfo[] usable = ClientKeyFiles.Usable(directory, Members);
-            // A client with saved changes goes first, because its mount sends them.
+            // A client with saved changes goes first if this mount sends them, and otherwise last.
             foreach (ClientInfo client in usable.OrderBy(client =>
-                (!File.Exists(ChangeFile.PathOf(directory, client.Id)), client.Owner is not null)))
+                (File.Exists(ChangeFile.PathOf(directory, client.Id)) != isLive, client.Owner is not null)))
             {
                 if (ProcessLock.TryTake(directory.ClientLock(client.Id)) is { } held)
                 {

@@ -1,13 +1,9 @@
-using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
 using BfsCore;
-using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
-using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Sessions;
 using Microsoft.Extensions.Logging;
 
@@ -22,9 +18,6 @@ internal static class RelayProcess
     /// <summary>A mount's source in the mount table is this, followed by the cluster's directory.</summary>
     public const string SourcePrefix = "bfs:";
 
-    /// <summary>Most programs are woken and make their next system call within this, on virtual machines too.</summary>
-    private const long LingerMicros = 100;
-
     /// <summary>The cluster directory that a mount's source names; null with the option fsname.</summary>
     public static string? ClusterPathOf(string source) =>
         source.StartsWith(SourcePrefix + "/", StringComparison.Ordinal) ? source[SourcePrefix.Length..] : null;
@@ -35,61 +28,33 @@ internal static class RelayProcess
     /// end.</exception>
     public static void Run(RelayPlan plan, ILogger log, Func<int, ClusterConfig> addPlace, Action<ClientId> mounted)
     {
-        // The relay's warnings record conflicts and lost locks, so no log level hides them.
-        void Warn(string line) => log.LogWarning(TextLogger.Essential, "{Text}", UserText.Of(line));
-
         ClusterConfig config = ClusterFile.Read(plan.Directory.ClusterFile);
         Directory.CreateDirectory(plan.Directory.Clients);
         if (OperatingSystem.IsLinux())
         {
             ZombieRelays.End(plan.Directory, config, plan.MountPoint);
         }
+        bool isLive = plan.Mount.Snapshot is null;
         var places = new MountPlaces(plan.Directory, config);
         (ClientId client, ProcessLock held) =
-            plan.Client is { } wanted ? places.Take(wanted) : places.TakeAny(addPlace);
+            plan.Client is { } wanted ? places.Take(wanted) : places.TakeAny(addPlace, isLive);
         config = places.Members;
         using (held)
-        using (FileSigner signer = FileSigner.ForClient(plan.Directory, config, client))
-        using (var loop = new EventLoop { LingerMicros = LingerMicros })
-        using (UdpTransport transport = UdpTransport.ForClient(config))
+        using (RelayConnection connection = new(plan.Directory, config, client, log))
         {
             RunningRelay.RecordMount(plan.Directory, client, plan.MountPoint, plan.OptionText);
-            var invoker = new ClusterInvoker(loop, config, client, transport, new KeyExchange(config, signer),
-                plan.Mount.SoftTimeoutMillis * 1000)
-            {
-                MembersChanged = change =>
-                {
-                    MemberFiles.Keep(plan.Directory, change);
-                    log.LogInformation("signed change {Number}: {Kind}{Member}", change.Number, change.Kind,
-                        change.Principal < 0 ? "" : $" of member {change.Principal}");
-                },
-            };
-            ClientInfo self = config.FindClient(client)!;
             MountOptions mount = plan.Mount;
-            if (OperatingSystem.IsWindows())
-            {
-                mount = NameUser(mount, self);
-            }
-            else if (mount.Source == new MountOptions().Source)
+            if (!OperatingSystem.IsWindows() && mount.Source == new MountOptions().Source)
             {
                 mount = mount with { Source = SourcePrefix + plan.Directory.Path };
             }
-            var options = new RelayOptions(plan.MountPoint, mount)
+            ChangeFile? saved = isLive ? ChangeFile.Open(plan.Directory, config, client) : null;
+            foreach (ClientId other in ChangeFile.Owners(plan.Directory)
+                .Intersect(ClientKeyFiles.Usable(plan.Directory, config).Select(one => one.Id)).Except([client]))
             {
-                VolumeSerial = SerialOf(config),
-                Users = self.AllowedUids,
-                Rights = self.RootSquash || self.IsLimited || self.IsConfined ? self : null,
-                SilenceSeconds = self.SilenceSeconds,
-                ChangeStore = mount.Snapshot is null ? ChangeFile.Open(plan.Directory, config, client) : null,
-                Key = new(self.PublicKey.ToArray(), signer) { BeforeUnlock = CoreDumps.ExcludeMemory },
-            };
-            using var relay = new Relay(invoker, loop, options)
-            {
-                KeyCounter = signer.Counter,
-                Warn = Warn,
-                NoteConflict = text => ListConflict(plan.Directory, client, text, Warn),
-                Inform = line => log.LogInformation("{Text}", UserText.Of(line)),
-            };
+                SendSavedChanges(plan, config, other, log);
+            }
+            using Relay relay = connection.CreateRelay(plan.MountPoint, mount, saved);
             log.LogDebug("client {Client} connects to {Replicas}", client.Value,
                 string.Join(", ", config.Replicas.Select(replica => $"{replica.Host}:{replica.Port}")));
             log.LogDebug("mounting {Path} with {Options}", UserText.Of(plan.MountPoint), UserText.Of($"{mount}"));
@@ -98,39 +63,33 @@ internal static class RelayProcess
             {
                 RunningRelay.RecordDevice(plan.Directory, client, entry.Device);
             }
-            RelayMonitor monitor = relay.CreateMonitor(new SessionTicket(client.Value, signer), new AccusationLog(log));
+            RelayMonitor monitor =
+                relay.CreateMonitor(new SessionTicket(client.Value, connection.Signer), new AccusationLog(log));
             monitor.Start();
-            using RelayControl? control = Listen(plan.Directory, client, relay, monitor, Warn);
+            using RelayControl? control = Listen(plan.Directory, client, relay, monitor, connection.Warn);
             mounted(client);
-            MountResult end = Serve(relay, Warn);
+            MountResult end = Serve(relay, connection.Warn);
             monitor.End();
             RunningRelay.RecordExit(plan.Directory, client, plan.MountPoint, end.Error);
             Check(end);
         }
     }
 
-    private static void ListConflict(ClusterDirectory directory, ClientId client, string text, Action<string> warn)
+    /// <summary>Acts as another client of this machine, unless a mount does, until its changes have arrived.</summary>
+    private static void SendSavedChanges(RelayPlan plan, ClusterConfig config, ClientId client, ILogger log)
     {
-        try
+        using ProcessLock? held = ProcessLock.TryTake(plan.Directory.ClientLock(client));
+        if (held is null)
         {
-            ConflictList.Add(directory, client, DateTimeOffset.UtcNow, UserText.Of(text));
+            return;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        using RelayConnection connection = new(plan.Directory, config, client, log);
+        using Relay relay = connection.CreateRelay(plan.MountPoint, new MountOptions(),
+            new ChangeFile(ChangeFile.PathOf(plan.Directory, client)));
+        if (relay.Connect() is { Succeeded: false } failure)
         {
-            warn($"bfs status will not name that conflict: {e.Message}");
+            connection.Warn($"the saved changes of client {client.Value} are still unsent: {failure.Error}");
         }
-    }
-
-    /// <summary>A client that is restricted to some users acts as the first, unless the options name one.</summary>
-    private static MountOptions NameUser(MountOptions mount, ClientInfo client) =>
-        mount.Uid is null && client.AllowedUids.Count > 0 ? mount with { Uid = client.AllowedUids[0] } : mount;
-
-    /// <summary>The same number for the same cluster, wherever it is mounted.</summary>
-    private static uint SerialOf(ClusterConfig config)
-    {
-        Span<byte> identity = stackalloc byte[Digest.SizeBytes];
-        config.Identity().Write(identity);
-        return BinaryPrimitives.ReadUInt32LittleEndian(identity);
     }
 
     /// <summary>The drive works without, as where the cluster's directory cannot hold a socket.</summary>
