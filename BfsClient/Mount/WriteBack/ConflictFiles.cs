@@ -112,6 +112,11 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
         return "/" + string.Join('/', names);
     }
 
+    /// <summary>For people; empty if the change has no source.</summary>
+    public async ValueTask<string> SourceNameOfAsync(LateChange change) => change.Source is not { } source ? ""
+        : PrintableName.Of(await PlainNameAsync(change, new(source.Directory, change.Before.Mark, source.Name))
+            ?? source.Name);
+
     private async ValueTask<byte[]?> FindFreeNameAsync(LateChange change, FileAttributes directory)
     {
         DirectoryKey? key = directory.IsEncrypted ? (await KeysOfAsync(change))?.Find(directory.Encryption.Key) : null;
@@ -181,7 +186,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     /// <returns>Whether the copy has all of them.</returns>
     private async ValueTask<bool> CopyContentAsync(LateChange change, FileHandle copy)
     {
-        ulong size = Math.Min(change.Before.SizeBytes, change.NewSize ?? ulong.MaxValue);
+        ulong size = change.KeptBytes;
         return (size <= BlockPrediction.MaxWrittenBytes && await CopyPagesAsync(change, copy, size))
             || (!change.Before.Mark.Exists && await CloneAsync(change, copy, size));
     }

@@ -30,14 +30,22 @@ internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, E
     /// <summary>The conflict file lacks some of the content that the change builds on.</summary>
     public bool IsPartial { get; init; }
 
+    /// <summary>The conflict file began as a copy, which may have another machine's changes.</summary>
+    public bool IsMixed { get; init; }
+
+    /// <summary>Of a rename: the last name of the file that it moves.</summary>
+    public string SourceName { get; init; } = "";
+
     /// <summary>For the log and the status.</summary>
     public override string ToString() => Resolution switch
     {
         Resolution.Diverted when IsPartial =>
             $"{Path}: this machine's last writes are in {CopyPath}, without all of the content before them",
+        Resolution.Diverted when IsMixed =>
+            $"{Path}: this machine's last writes are in {CopyPath}, on top of the file's present content",
         Resolution.Diverted => $"{Path}: this machine's version is in {CopyPath}",
         Resolution.Skipped when Status is Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE or Errno.ENOTEMPTY =>
-            $"{Path}: {Action} was skipped, because another machine had changed it",
+            $"{Path}: {Action} was skipped, because another machine had changed the file",
         Resolution.Skipped when Status is Errno.ECANCELED =>
             $"{Path}: {Action} was skipped, because the file may have changed, or be the last copy",
         Resolution.Skipped => $"{Path}: {Action} was skipped, because the drive refused it ({Status})",
@@ -47,7 +55,7 @@ internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, E
     private string Action => Op switch
     {
         FileOp.Unlink or FileOp.Rmdir => "its removal",
-        FileOp.Rename => "a rename to this name",
+        FileOp.Rename => $"the rename of {SourceName} to this name",
         FileOp.Link => "a link under this name",
         _ when File != default => "a write to this file, which has no name any more,",
         _ => "a change of its attributes",
@@ -87,7 +95,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
         {
             await DivertContentAsync(pending, status);
         }
-        else if (change.Target is not null && !change.Exchanges && !HasLostSource(change, status)
+        else if (change is { Target: not null, Exchanges: false, IsHeldBack: false } && !HasLostSource(change, status)
             && await files.NextPlaceAsync(change) is { } place)
         {
             change.FirstTarget ??= change.Target;
@@ -152,14 +160,23 @@ internal sealed class ConflictResolver(ConflictFiles files)
 
     /// <summary>
     /// These changes may have executed, and another machine may have used this client's key since. So they may only add
-    /// files and names.
+    /// files and names, and move or remove those that they have added.
     /// </summary>
     public static void HoldBackUncertain(IEnumerable<LateChange> changes)
     {
-        KeepAllFiles(changes);
-        foreach (LateChange change in changes)
+        HashSet<Place> added = [];
+        foreach (LateChange change in changes.Where(change => !change.IsVoid))
         {
-            change.IsHeldBack |= change.File != default && change.Op != FileOp.Link;
+            change.IsHeldBack |= change.Source is { } source ? change.Exchanges || !added.Remove(source)
+                : change.Target is null;
+            if (change.Op == FileOp.Rename)
+            {
+                change.ForbidReplacing();
+            }
+            if (change is { Target: { } target, IsHeldBack: false })
+            {
+                added.Add(target);
+            }
         }
     }
 
@@ -225,7 +242,8 @@ internal sealed class ConflictResolver(ConflictFiles files)
         {
             KeepAllFiles(pending);
         }
-        Conflicts.Post(conflict with { Copy = copy, CopyPath = path, IsPartial = !isWhole });
+        bool isMixed = change.KeptBytes > 0;
+        Conflicts.Post(conflict with { Copy = copy, CopyPath = path, IsPartial = !isWhole, IsMixed = isMixed });
     }
 
     /// <summary>Takes the changes of a file and its new names out, and those below it if it is a directory.</summary>
@@ -288,7 +306,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
         if ((change.FirstTarget ?? change.Target) is { } name)
         {
             Follow(pending, name, actual: null);
-            if (status is not (Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE) || change.Exchanges)
+            if (status is not (Errno.EOUTDATED or Errno.ENOENT or Errno.ESTALE or Errno.ECANCELED) || change.Exchanges)
             {
                 KeepAllFiles(pending);
             }
@@ -296,7 +314,8 @@ internal sealed class ConflictResolver(ConflictFiles files)
         // What was to be removed is gone already.
         if (change.Op != FileOp.ReleaseOrphan && !(change.IsRemoval && status is Errno.ENOENT or Errno.ESTALE))
         {
-            Conflicts.Post(await DescribeAsync(Resolution.Skipped, change, status, file: default));
+            Conflict conflict = await DescribeAsync(Resolution.Skipped, change, status, file: default);
+            Conflicts.Post(conflict with { SourceName = await files.SourceNameOfAsync(change) });
         }
     }
 

@@ -116,6 +116,9 @@ internal sealed class LateChange
         Op == FileOp.SetAttr && ((SetAttrMask)BitConverter.ToUInt32(_rest) & SetAttrMask.Size) != 0
             ? BitConverter.ToUInt64(_rest, 4 * sizeof(uint)) : null;
 
+    /// <summary>How much of the file's earlier content it builds on.</summary>
+    public ulong KeptBytes => Math.Min(Before.SizeBytes, NewSize ?? ulong.MaxValue);
+
     /// <summary>The handles that it names.</summary>
     public IEnumerable<FileHandle> Handles => [File, Source?.Directory ?? default, Target?.Directory ?? default];
 

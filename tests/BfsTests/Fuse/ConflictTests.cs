@@ -54,6 +54,7 @@ public sealed class ConflictTests : IDisposable
         Assert.Equal(Errno.Ok, _holder.Flush(log));
         ComeBack(unmounts: false, () => _holders.Save(Other, Home, "warm7", "x theirs"));
         Assert.Equal(("x theirs", "x mine"), (There("warm7"), OnlyCopy()));
+        Assert.Equal(1, _holder.Log.Count("on top of the file's present content"));
     }
 
     [Fact]
@@ -278,18 +279,22 @@ public sealed class ConflictTests : IDisposable
     [InlineData(2)]
     public void A_mount_with_the_same_key_on_another_machine_costs_neither_side_a_change(int queued)
     {
+        string[] contested = ["warm4", "warm5", "warm6", "warm7"];
         Assert.Equal(Errno.Ok, _holder.FsyncDirectory(Home));
         CutOff();
         Rewrite(_holder, "warm7", "mine");
         _holders.Save(_holder, Home, "tmp", "my save");
         Rename("tmp", "warm6");
         Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "warm5"u8)));
+        Rename("warm4", "moved");
+        _holders.Save(_holder, Home, "lock", "");
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.UnlinkAsync(s_root, Home, "lock"u8)));
         _holders.Save(_holder, Home, "new", "new");
         ComeBack(unmounts: true, () =>
         {
             Drive[0].Reconnect();
             TimedMount twin = _holder.MountElsewhere();
-            Array.ForEach(["warm5", "warm6", "warm7"], name => _holders.Save(twin, Home, name, "twin"));
+            Array.ForEach(contested, name => _holders.Save(twin, Home, name, "twin"));
             for (int i = 0; twin.Mutator.Predicted < queued; i++)
             {
                 _holders.Save(twin, Home, $"more{i}", "twin");
@@ -298,7 +303,9 @@ public sealed class ConflictTests : IDisposable
             Drive[0].IsCutOff = true;
             Assert.Equal(0, twin.EndOffline());
         });
-        Assert.Equal(["twin", "twin", "twin", "new"], new[] { "warm5", "warm6", "warm7", "new" }.Select(There));
+        Assert.All(contested, name => Assert.Equal("twin", There(name)));
+        Assert.Equal(("new", null, null), (There("new"), There("moved"), There("lock")));
+        Assert.Equal(1, _holder.Log.Count("/home0/moved: the rename of warm4 to this name was skipped"));
         Assert.Equal(["mine", "my save"],
             _holder.Conflicts.Where(one => one.Resolution == Resolution.Diverted).Select(one => At(one.CopyPath)));
         Assert.Equal(1, _holder.Log.Count("/home0/warm5: its removal was skipped"));

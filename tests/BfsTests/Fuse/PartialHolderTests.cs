@@ -147,7 +147,7 @@ public sealed class PartialHolderTests : IDisposable
         _drive[0].Reconnect();
         _drive.Idle(0.5);
         Assert.Equal(replaced, Second.Find("warm6", _homes[0]).Value.Handle);
-        Assert.Equal(1, First.Log.Count("warm6: a rename to this name was skipped"));
+        Assert.Equal(1, First.Log.Count("warm6: the rename of warm7 to this name was skipped"));
     }
 
     [Fact]
