@@ -56,7 +56,19 @@ public sealed class DifferentialTests(KindsOfMount mounts) : IClassFixture<Kinds
 
         Assert.Equal(cluster.Work(expected, Describe), cluster.Work(drive + path, Describe));
         Assert.Equal(before, cluster.Work(drive, outside));
+        if (kind.HasFlag(MountKind.Subdir) && (kind & (MountKind.Encrypted | MountKind.Limited)) == 0)
+        {
+            ExchangeTop(cluster, drive + path, actual);
+        }
         return results;
+    }
+
+    /// <summary>The mount must follow its path when another mount puts a new directory there.</summary>
+    private static void ExchangeTop(ClusterFixture cluster, string top, string mount)
+    {
+        cluster.Work("/", $"mv {top} {top}.old; mkdir {top}; touch {top}/exchanged");
+        cluster.Work("/", $"timeout 60 sh -c 'until [ -e {mount}/exchanged ]; do sleep 0.1; done'");
+        cluster.Work("/", $"rm -r {top}; mv {top}.old {top}");
     }
 
     /// <summary>
