@@ -104,7 +104,9 @@ def restore(archive, member, recovery, rings, seen):
         # A hard link without a mark leads to a FIFO or the like, and is skipped below.
         require(mark[:4] == parent_mark[:4] or (member.islnk() and not mark), "forged entry")
         if not name.startswith(b".restore-by-bfs-"):
-            name = decrypt_name(rings[parent_mark[:4]], parent_mark[4:], stored.name)
+            stem, suffix = re.fullmatch(r"([^.]*)(.*)", stored.name, re.DOTALL).groups()
+            require(re.fullmatch(r"(\.damaged(\.[0-9]+)?)?", suffix), "forged name")
+            name = decrypt_name(rings[parent_mark[:4]], parent_mark[4:], stem)[:255 - len(suffix)] + suffix.encode()
     if stored != Path("."):
         require(name not in (b"", b".", b"..") and b"/" not in name and b"\0" not in name, "forged name")
         path /= os.fsdecode(name)

@@ -7,8 +7,15 @@ namespace BfsReplica.Rescue;
 internal sealed class BlockDecryptor(FileCipher cipher, KeyChain keys)
 {
     private readonly byte[] _plain = new byte[EncryptedBlocks.PlainBytes];
+    private long _failedBlocks;
 
-    public long FailedBlocks { get; private set; }
+    /// <summary>How many blocks were not authentic since the last call.</summary>
+    public long TakeFailedBlocks()
+    {
+        long failed = _failedBlocks;
+        _failedBlocks = 0;
+        return failed;
+    }
 
     /// <returns>Valid until the next call.</returns>
     public ReadOnlySpan<byte> Decrypt(long index, ReadOnlySpan<byte> block)
@@ -16,7 +23,7 @@ internal sealed class BlockDecryptor(FileCipher cipher, KeyChain keys)
         if (!cipher.TryDecrypt(keys, (ulong)index, block, _plain))
         {
             Array.Clear(_plain);
-            FailedBlocks++;
+            _failedBlocks++;
         }
         return _plain.AsSpan(0, (int)EncryptedBlocks.PlainSize((ulong)block.Length));
     }

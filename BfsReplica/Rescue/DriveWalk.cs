@@ -124,7 +124,8 @@ internal sealed class DriveWalk : IDisposable
             {
                 _onDamage(new Damage(path, number, TextAt(first.Problems)));
             }
-            return new DriveEntry(path, _reader.Peek(number)) { LinkTo = _texts[first.Path].ToArray() };
+            byte[] target = _texts[first.Path].ToArray();
+            return new DriveEntry(path, _reader.Peek(number)) { Number = number, LinkTo = target };
         }
         if (_visited.Contains(number))
         {
@@ -163,7 +164,7 @@ internal sealed class DriveWalk : IDisposable
         Totals = isDirectory
             ? Totals with { Directories = Totals.Directories + 1 }
             : Totals with { Files = Totals.Files + 1, Bytes = Totals.Bytes + bytes };
-        return entry;
+        return entry with { Number = number, IsDamaged = problems is not null };
     }
 
     private IEnumerable<DriveEntry> TooDeep()

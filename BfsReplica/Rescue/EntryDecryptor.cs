@@ -48,7 +48,7 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
                 using FileCipher cipher = new(mark.Salt);
                 entry = Decrypt(entry, cipher, keys);
                 yield return entry;
-                if (entry.Decryptor is { FailedBlocks: > 0 and var failed })
+                if (entry.Decryptor?.TakeFailedBlocks() is > 0 and var failed)
                 {
                     onProblem($"{failed} blocks were written as zeros: they cannot be decrypted");
                 }
@@ -148,6 +148,7 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
             if (plain is null)
             {
                 onProblem("an extended attribute was left out: it cannot be decrypted");
+                entry = entry with { IsDamaged = true };
             }
             else if (!IsKeyring(name))
             {
@@ -164,7 +165,7 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
             return entry with { Content = target };
         }
         onProblem("the link's target cannot be decrypted");
-        return entry with { Content = "undecryptable"u8.ToArray() };
+        return entry with { Content = "undecryptable"u8.ToArray(), IsDamaged = true };
     }
 
     /// <param name="Keys">Null if its names are not decrypted.</param>

@@ -8,6 +8,12 @@ namespace BfsReplica.Rescue;
 /// <param name="Pages">With a chunk, the file's pages within the run.</param>
 internal readonly record struct FilePart(BlockRun Run, DriveChunk? Chunk = null, List<BlockRun>? Pages = null)
 {
+    /// <summary>Its offset in the content that the archive has of the file.</summary>
+    public long StartIn(DriveEntry file) => Run.Index * file.BlockBytes;
+
+    /// <summary>Its length there.</summary>
+    public long BytesIn(DriveEntry file) => Math.Min(Run.Count * file.BlockBytes, file.SizeBytes - StartIn(file));
+
     /// <summary>Ascending, and without overlaps.</summary>
     public static IEnumerable<FilePart> AllOf(DriveEntry file)
     {

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Formats.Tar;
 using System.Globalization;
 using System.Text;
@@ -49,9 +50,8 @@ internal sealed class PaxWriter(IArchiveOutput? output, Action<int> onWritten)
         }
         AddIfLong(header, "path", header.Path);
         AddIfLong(header, "linkpath", header.Link);
-        AddIfLarge(header, "uid", header.Uid, MaxShortNumber);
-        AddIfLarge(header, "gid", header.Gid, MaxShortNumber);
-        AddIfLarge(header, "size", header.Size, MaxLongNumber);
+        AddIfLarge(header, "uid", header.Uid);
+        AddIfLarge(header, "gid", header.Gid);
         header.AddTime("mtime", header.MtimeNanos);
         byte[] records = [.. header.Records.SelectMany(record => Encode(record.Key, record.Value))];
         WriteBlock(new PaxHeader(TarEntryType.ExtendedAttributes, "./PaxHeader"u8.ToArray(), 0b110_000_000, 0, 0, 0,
@@ -91,9 +91,9 @@ internal sealed class PaxWriter(IArchiveOutput? output, Action<int> onWritten)
         }
     }
 
-    private static void AddIfLarge(PaxHeader header, string key, long value, long max)
+    private static void AddIfLarge(PaxHeader header, string key, uint value)
     {
-        if (value > max)
+        if (value > MaxShortNumber)
         {
             header.Add(key, value);
         }
@@ -116,7 +116,7 @@ internal sealed class PaxWriter(IArchiveOutput? output, Action<int> onWritten)
         Octal(block[100..108], header.Mode);
         Octal(block[108..116], header.Uid);
         Octal(block[116..124], header.Gid);
-        Octal(block[124..136], header.Size > MaxLongNumber ? 0 : header.Size);
+        Size(block[124..136], header.Size);
         Octal(block[136..148], header.MtimeNanos / 1_000_000_000);
         block[148..156].Fill((byte)' ');
         block[156] = (byte)header.Type;
@@ -136,6 +136,20 @@ internal sealed class PaxWriter(IArchiveOutput? output, Action<int> onWritten)
     /// <summary>For readers without pax. Cutting a name such as "..x" must not leave a step upwards.</summary>
     private static void Name(Span<byte> field, ReadOnlySpan<byte> name) =>
         (name.Length > field.Length ? name[..field.Length].TrimEnd("./"u8) : name).CopyTo(field);
+
+    /// <summary>
+    /// A large size is in base 256. Python's tarfile would take a "size" record for a sparse file's real size.
+    /// </summary>
+    private static void Size(Span<byte> field, long size)
+    {
+        if (size <= MaxLongNumber)
+        {
+            Octal(field, size);
+            return;
+        }
+        field[0] = 0x80;
+        BinaryPrimitives.WriteInt64BigEndian(field[^sizeof(long)..], size);
+    }
 
     /// <summary>Clamps a number that does not fit; a record has the exact one.</summary>
     private static void Octal(Span<byte> field, long value)

@@ -22,7 +22,7 @@ public sealed class EncryptedRescueTests : IDisposable
     private readonly EncryptedDrive _drive = new(sizeBytes: DriveBytes);
     private readonly StoredDrive _stored = new(DriveBytes);
     private readonly byte[] _data = ChunkedDrive.Data(100_000);
-    private readonly FileHandle _file;
+    private readonly FileHandle _file, _sparse;
 
     /// <summary>Some of everything is under each of two keys.</summary>
     public EncryptedRescueTests()
@@ -38,9 +38,12 @@ public sealed class EncryptedRescueTests : IDisposable
         mount.Save(FileHandle.Root, "plain", "text");
         mount.Ok(mount.Files.LinkAsync(KeyedMount.Root, _file, directory, "hard"u8));
         OpenFile sparse = mount.Timed.Create("sparse", directory);
+        mount.Write(sparse, 1_500_000, "early"u8);
         mount.Write(sparse, 3_000_000, "secret"u8);
         mount.Truncate(sparse.Handle, 5_000_000);
         mount.Close(sparse);
+        _sparse = sparse.Handle;
+        mount.SetXattr(_sparse, "user.c", new string('x', 1000));
     }
 
     public void Dispose()
@@ -76,6 +79,11 @@ public sealed class EncryptedRescueTests : IDisposable
               cd ../../..
             done
             diff -r --no-dereference rescued/private later/private
+            mkdir bsd; bsdtar -xf rescued.tar -C bsd ./private/secret/sparse
+            cmp {bsd,later}/private/secret/sparse
+            python3 -c 'import sys, tarfile
+            sys.stdout.buffer.write(tarfile.open("rescued.tar").extractfile("./private/secret/sparse").read())' |
+              cmp - later/private/secret/sparse
             """));
     }
 
@@ -92,6 +100,23 @@ public sealed class EncryptedRescueTests : IDisposable
         var rescued = new Rescued([replica], keys: [_drive.Recovery]);
         Assert.Contains(rescued.Report.DamagedFiles, damage =>
             damage.Problem.StartsWith("1 blocks were written as zeros"));
+        File.WriteAllBytes(Path.Combine(_stored.Root, "rescued.tar"), rescued.Archive);
+        Assert.Equal("hard.damaged\nlink\nnnn~.damaged\nsparse\n", Shell.Run(_stored.Root, """
+            mkdir out; tar -xf rescued.tar -C out; ls out/private/secret | sed -E 's/n+~[0-9a-f]{16}/nnn~/'
+            """));
+    }
+
+    [Fact]
+    public void The_script_keeps_the_suffix_of_a_damaged_file()
+    {
+        string replica = Save();
+        _stored.Damage(_stored.Volume.OffsetOf(_stored.Volume.GetInode(_sparse.Inode).XattrBlock) + 4000);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "encrypted.tar"), new Rescued(replica).Archive);
+
+        Assert.Equal("sparse.damaged\n", Shell.Run(_stored.Root, $"""
+            echo {_drive.Recovery.ToText()} | '{Repository.Root}/scripts/decrypt-archive.py' encrypted.tar later
+            ls later/private/secret | grep sparse
+            """));
     }
 
     [Fact]

@@ -66,7 +66,8 @@ public sealed class ChunkRescueTests
         var rescued = new Rescued(drive.Chunks.HolderOf(chunk, fragment: 1));
         content.AsSpan(0, Bytes / 2).Clear();
         (content[10], content[11], content[12]) = (1, 2, 3);
-        Assert.Equal(content, rescued.Content("file"));
+        Assert.Equal(["", "file.damaged", "link.damaged", "paged"], rescued.Entries.Keys);
+        Assert.Equal(content, rescued.Content("file.damaged"));
         Assert.Equal(["/file", "/link"], rescued.Report.DamagedFiles.Select(damaged => damaged.Path));
         Assert.All(rescued.Report.DamagedFiles, found => Assert.StartsWith($"{(Bytes / 2) - 3} bytes", found.Problem));
         Assert.Contains("at least 2 different replicas", rescued.Report.Verdict);
@@ -86,7 +87,7 @@ public sealed class ChunkRescueTests
         Assert.Equal(content, drive.Rescue(0, 1).Content("file"));
         content.AsSpan(2 * Block, Block).Clear();
         Rescued alone = drive.Rescue(0);
-        Assert.Equal(content, alone.Content("file"));
+        Assert.Equal(content, alone.Content("file.damaged"));
         Assert.Equal(new ChunkCounts(0, 0, 1, Block, 1), alone.Report.Chunks);
     }
 
@@ -122,7 +123,7 @@ public sealed class ChunkRescueTests
         Assert.Equal(content, new Rescued([holders[3], holders[0], holders[1]]).Content("file"));
         var rescued = new Rescued([holders[3], holders[0]]);
         content.AsSpan(Bytes / 2).Clear();
-        Assert.Equal(content, rescued.Content("file"));
+        Assert.Equal(content, rescued.Content("file.damaged"));
         Assert.Equal("/file", Assert.Single(rescued.Report.DamagedFiles).Path);
     }
 
