@@ -14,25 +14,27 @@ internal static class SuccessionProgram
 {
     public static int Run(string order)
     {
+        List<string> listing = [];
         try
         {
             SuccessionResult result;
             using (var line = new ProgressLine())
             {
-                result = Run(SuccessionOrder.Parse(order), line.Progress);
+                result = Run(SuccessionOrder.Parse(order), listing, line.Progress);
             }
             Console.Out.Write(result.Serialize());
             return 0;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            Console.Out.Write(ReportText.Printable(e.Message));
+            Console.Out.Write(string.Join("\n  ", listing.Prepend(e.Message).Select(ReportText.Printable)));
             return 1;
         }
     }
 
+    /// <param name="listing">Receives what was found in each directory, also if this fails afterwards.</param>
     /// <exception cref="IOException">No cluster can be founded on these directories.</exception>
-    public static SuccessionResult Run(SuccessionOrder order, Progress progress)
+    private static SuccessionResult Run(SuccessionOrder order, List<string> listing, Progress progress)
     {
         using var scratch = new ScratchSpace(order.Scratch);
         var options = new OfflineOptions(order.Directories[0], scratch)
@@ -46,11 +48,24 @@ internal static class SuccessionProgram
         {
             RequireUsable(order, opened);
             using var survivors = new Survivors(options, progress);
-            var conversion = new DriveConversion(order, survivors.Chosen, progress);
+            var choice = new StateChoice(survivors.All);
+            listing.AddRange(SuccessionText.List(survivors.All, choice).Concat(survivors.Notes));
+            if (choice.Refusal(order.AcceptsLoss) is { } refusal)
+            {
+                throw new OfflineException(refusal);
+            }
+            List<string> warnings = [.. choice.Chosen.Drive.Findings.Select(finding => finding.Text)];
+            ClientInfo[]? clients = KeptClients.Of(choice, survivors.All, warnings);
+            var conversion = new DriveConversion(order, choice.Chosen.State!, progress);
             ClusterConfig config = conversion.Run();
-            return new SuccessionResult(config.Origin!, config.ServiceStateBytes, config.Data,
-                survivors.AgreedClients(),
-                [.. Describe(survivors, conversion).Select(ReportText.Printable)]);
+            if (conversion.LostBytes > 0)
+            {
+                warnings.Add($"{conversion.LostBytes} bytes of large files are lost, and give an I/O error");
+            }
+            IEnumerable<string> remarks =
+                listing.Concat(SuccessionText.Describe(choice)).Concat(warnings.Select(text => $"warning: {text}"));
+            return new SuccessionResult(config.Origin!, config.ServiceStateBytes, config.Data, clients,
+                [.. remarks.Select(ReportText.Printable)]);
         }
         finally
         {
@@ -80,33 +95,5 @@ internal static class SuccessionProgram
         using var store = new SavedFragments(directory);
         return Enumerable.Range(1, Limits.MaxReplicas)
             .LastOrDefault(dataFragments => store.ListsAny(FragmentLayout.IndexOf(dataFragments)));
-    }
-
-    private static IEnumerable<string> Describe(Survivors survivors, DriveConversion conversion)
-    {
-        OfflineDrive drive = survivors.Chosen.Drive;
-        SeqNum last = drive.Seq!.Value;
-        yield return $"the new cluster continues the state in {survivors.Chosen.Options.Directory}: the drive as of "
-            + (drive.TimeNanos is { } nanos ? $"{ReportText.Time(nanos)}, batch {last.Value}" : "its founding");
-        int witnesses = drive.Members.F + 1;
-        yield return survivors.Confirmed switch
-        {
-            null => $"warning: this is one replica's word; {witnesses} directories with a common batch confirm a state",
-            { } seq when seq == last => $"{witnesses} directories have the same digest there",
-            { } seq => $"warning: {witnesses} directories have the same digest at batch {seq.Value}; the {last - seq} "
-                + "later batches are one replica's word",
-        };
-        yield return survivors.Chosen.View.Volume.Super.IsSealed ? "the old drive was sealed, so it has no later change"
-            : "warning: the old drive was not sealed. Anything later is missing, even if it was synced. Never start "
-                + "its replicas again, or there are two drives";
-        IEnumerable<string> findings = drive.Findings.Select(finding => finding.Text).Concat(survivors.Notes);
-        foreach (string finding in findings)
-        {
-            yield return $"warning: {finding}";
-        }
-        if (conversion.LostBytes > 0)
-        {
-            yield return $"warning: {conversion.LostBytes} bytes of large files are lost, and give an I/O error";
-        }
     }
 }

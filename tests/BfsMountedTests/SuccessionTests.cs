@@ -1,3 +1,5 @@
+using BfsCore.Hosting;
+
 namespace BfsTests.Mounted;
 
 /// <summary>docs/operate/disasters.md: a new cluster on an old one's drive.</summary>
@@ -23,15 +25,27 @@ public sealed class SuccessionTests : ClusterTest
         string[] found =
             ["cluster", "init", "--cluster", next, "--port", $"{ports.First}", "--tolerate", "crashes", "--from"];
 
+        using (ProcessLock.TryTake(Path.Combine(Directory.CreateDirectory(next).FullName, "origin.lock")))
+        {
+            // The lock excludes only other processes.
+            CommandResult second = Cluster.Run("dotnet", [ClusterFixture.Program, .. found, Cluster.Home]);
+            Assert.Contains("is founding a cluster", second.Error);
+        }
         Assert.Contains("runs, so its drive may change", Cluster.Bfs([.. found, Cluster.Home]).Error);
         Cluster.AwaitCaughtUp();
         Bfs("cluster", "stop");
         Assert.Contains("2 different replicas", Cluster.Bfs([.. found, Cluster.Files.Replica(new(0))]).Error);
-        Assert.Contains("cannot shrink", Cluster.Bfs([.. found, Cluster.Home, "--size", "64M"]).Error);
+        string refusal = Cluster.Bfs([.. found, Cluster.Home, "--size", "64M"]).Error;
+        Assert.Contains("cannot shrink", refusal);
+        Assert.Contains("it confirms the chosen state", refusal);
+        // What a killed command leaves, and directories that have only their fragments.
+        Cluster.Work(next, "mkdir -p replica-5/origin; echo x > replica-5/origin/state.image");
+        Cluster.Work(Cluster.Home, "rm replica-{1,2,3}/{state.*,votes.*}");
         const string Stored = "find . -type f -printf '%p %s %T@\\n' | sort";
         string stored = Cluster.Work(Cluster.Home, Stored);
         Assert.Contains("was sealed", Bfs([.. found, Cluster.Home, "--keep-clients", "--size", "1G"]));
         Assert.Equal(stored, Cluster.Work(Cluster.Home, Stored));
+        Assert.False(Directory.Exists($"{next}/replica-5/origin"));
 
         Bfs("cluster", "start", "--cluster", next);
         Cluster.Work(Cluster.Home, $"mkdir {client}; cp -r --parents cluster.json members keys/client-* {client}");

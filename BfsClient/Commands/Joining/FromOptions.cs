@@ -14,6 +14,10 @@ namespace BfsClient.Commands.Joining;
 [SupportedOSPlatform("linux")]
 internal sealed partial class FromOptions(PlanOptions planOptions) : IOptionGroup
 {
+    /// <summary>Any of these makes a replica's directory worth reading.</summary>
+    private static readonly string[] s_replicaFiles =
+        ["state.image", "state.meta", "votes.0", "votes.1", FragmentLayout.DirectoryName];
+
     private readonly Option<string[]> _from = new("--from")
     {
         Description = "Continue the drive in these directories of stopped replicas, or of their clusters, with its "
@@ -30,10 +34,14 @@ internal sealed partial class FromOptions(PlanOptions planOptions) : IOptionGrou
 
     private readonly Option<bool> _force = new("--force")
     {
-        Description = "With --from: go ahead although data of large files is missing",
+        Description = "With --from: go ahead although data of large files is missing, or a directory shows that there "
+            + "were later changes",
     };
 
     private readonly Option<string> _scratch = OfflineProgram.ScratchOption();
+
+    /// <summary>Held until the process ends: nobody may replace the state that the cluster file will name.</summary>
+    private ProcessLock? _lock;
 
     public Option[] Options => [_from, _keepsClients, _force, _scratch];
 
@@ -60,6 +68,7 @@ internal sealed partial class FromOptions(PlanOptions planOptions) : IOptionGrou
             existing = Path.GetDirectoryName(existing)!;
         }
         OfflineProgram.RequireOutside(existing, sources);
+        TakeOver(directory);
         var order = new SuccessionOrder(directory.Path, sources,
             OfflineProgram.Scratch(parsed.GetValue(_scratch), sources), plan.Replicas, plan.Tolerates,
             [.. own.Select(id => id.Value)], Math.Min(plan.Clients + plan.SpareClients, ClusterFile.MaxClients),
@@ -101,8 +110,23 @@ internal sealed partial class FromOptions(PlanOptions planOptions) : IOptionGrou
             throw UsageError.Of($"there is no directory {cluster.Path}; --from names replicas' directories");
         }
         string[] inside = [.. Enumerable.Range(0, Limits.MaxReplicas).Select(id => cluster.Replica(new ReplicaId(id)))
-            .Where(path => File.Exists(Path.Combine(path, "state.image")))];
+            .Where(path => Array.Exists(s_replicaFiles, name => Path.Exists(Path.Combine(path, name))))];
         return inside.Length > 0 ? inside : [cluster.Path];
+    }
+
+    /// <summary>Excludes other such commands, and removes what a killed one has left.</summary>
+    private void TakeOver(ClusterDirectory directory)
+    {
+        ClusterFounder.MakePrivate(directory.Path);
+        string path = Path.Combine(directory.Path, "origin.lock");
+        _lock ??= ProcessLock.TryTake(path) ?? throw new CommandException(
+            $"process {ProcessLock.HolderOf(path)} is founding a cluster in {directory.Path}: wait for it, or end it");
+        // Another one may have finished meanwhile.
+        ClusterFounder.RequireFree(directory);
+        for (int id = 0; id < Limits.MaxReplicas; id++)
+        {
+            StagedState.Remove(directory, new ReplicaId(id));
+        }
     }
 
     private static SuccessionResult Convert(SuccessionOrder order)

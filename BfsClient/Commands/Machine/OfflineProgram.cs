@@ -57,6 +57,7 @@ internal static class OfflineProgram
         {
             RedirectStandardOutput = captures,
             RedirectStandardInput = input is not null,
+            KillOnParentExit = true,
         })!;
         if (input is not null)
         {

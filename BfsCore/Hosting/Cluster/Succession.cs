@@ -6,11 +6,11 @@ namespace BfsCore.Hosting;
 
 /// <summary>What "--from" asks of the replica's program, which knows the drive's format.</summary>
 /// <param name="Cluster">The new cluster's directory.</param>
-/// <param name="Directories">Those of the earlier cluster's replicas, or only their chunk stores.</param>
+/// <param name="Directories">Those of the earlier cluster's replicas, or only their chunk stores or members.</param>
 /// <param name="Own">The new replicas that get the state here. The others fetch it.</param>
 /// <param name="Places">For clients.</param>
 /// <param name="Data">Null keeps the layout, like the size.</param>
-/// <param name="AcceptsLoss">Chunks with too few fragments stay lost.</param>
+/// <param name="AcceptsLoss">Chunks with too few fragments stay lost, and so do changes after the chosen state.</param>
 internal sealed record SuccessionOrder(string Cluster, IReadOnlyList<string> Directories, string Scratch, int Replicas,
     FaultModel Tolerates, IReadOnlyList<int> Own, int Places, DataLayout? Data, long? SizeBytes, bool AcceptsLoss)
 {

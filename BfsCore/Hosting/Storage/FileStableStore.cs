@@ -30,7 +30,7 @@ public sealed class FileStableStore : IStableStore
     private readonly IStorageSystem _system;
     private readonly string _path;
     private readonly byte[] _copy;
-    private readonly SortedDictionary<int, ulong> _counters = [];
+    private SortedDictionary<int, ulong> _counters = [];
     private ulong _generation;
     private View _view;
 
@@ -107,6 +107,10 @@ public sealed class FileStableStore : IStableStore
             _durable = _last;
         }
     }
+
+    /// <summary>The principals that have a counter in the content of such a file; none if it is damaged.</summary>
+    internal static IEnumerable<int> PrincipalsIn(ReadOnlySpan<byte> found) =>
+        NewestIntact(found) is { } index ? CountersIn(CopyIn(found, index)).Keys : [];
 
     /// <summary>Overwrites the copy that is not the durable one.</summary>
     private void Save()
@@ -197,26 +201,41 @@ public sealed class FileStableStore : IStableStore
     /// <summary>Loads the newer of the intact copies.</summary>
     private void Load(ReadOnlySpan<byte> found)
     {
-        int half = found.Length / 2;
-        ReadOnlySpan<byte> first = found[..half], second = found[half..];
-        if (!IsIntact(first) && !IsIntact(second))
-        {
-            throw new ClusterFileException($"{_path}: what this replica must not forget, its view and the keys that "
-                + $"it accepted, is damaged: delete the "
-                + "directory of this replica, it then fetches its state from the others and rejoins");
-        }
-        _durable = !IsIntact(second) || (IsIntact(first) && Generation(first) > Generation(second)) ? 0 : 1;
-        ReadOnlySpan<byte> copy = _durable == 0 ? first : second;
+        _durable = NewestIntact(found) ?? throw new ClusterFileException(
+            $"{_path}: what this replica must not forget, its view and the keys that it accepted, is damaged: delete "
+            + "the directory of this replica, it then fetches its state from the others and rejoins");
+        ReadOnlySpan<byte> copy = CopyIn(found, _durable);
         _generation = Generation(copy);
         _view = new View(BinaryPrimitives.ReadInt64LittleEndian(copy[8..]));
+        _counters = CountersIn(copy);
+    }
+
+    private static ReadOnlySpan<byte> CopyIn(ReadOnlySpan<byte> found, int index) =>
+        index == 0 ? found[..(found.Length / 2)] : found[(found.Length / 2)..];
+
+    /// <returns>The index of a copy; null if both are damaged.</returns>
+    private static int? NewestIntact(ReadOnlySpan<byte> found)
+    {
+        ReadOnlySpan<byte> first = CopyIn(found, 0), second = CopyIn(found, 1);
+        if (!IsIntact(second))
+        {
+            return IsIntact(first) ? 0 : null;
+        }
+        return IsIntact(first) && Generation(first) > Generation(second) ? 0 : 1;
+    }
+
+    private static SortedDictionary<int, ulong> CountersIn(ReadOnlySpan<byte> copy)
+    {
+        SortedDictionary<int, ulong> counters = [];
         for (int at = HeaderBytes; at + EntryBytes <= copy.Length - Digest.SizeBytes; at += EntryBytes)
         {
             ulong counter = BinaryPrimitives.ReadUInt64LittleEndian(copy[(at + 4)..]);
             if (counter > 0)
             {
-                _counters[BinaryPrimitives.ReadInt32LittleEndian(copy[at..])] = counter;
+                counters[BinaryPrimitives.ReadInt32LittleEndian(copy[at..])] = counter;
             }
         }
+        return counters;
     }
 
     private static bool IsIntact(ReadOnlySpan<byte> copy) => copy.Length > HeaderBytes + Digest.SizeBytes

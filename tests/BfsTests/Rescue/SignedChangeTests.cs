@@ -9,6 +9,7 @@ using BfsCore.Replication;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Snfsd;
+using BfsReplica.Succession;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;
@@ -88,6 +89,24 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
         Assert.Equal((Large(), null), (rescued.Text("large"), rescued.Report.TimeNanos));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_new_cluster_keeps_no_client_that_a_later_signed_change_revokes(bool isSigned)
+    {
+        string survivor = Survivor(isSigned ? $"cp -r '{cluster.LaterMembers}' .." : $"""
+            cp -r '{cluster.LaterMembers}' ..; last=../members/$(ls ../members | grep ^0 | tail -1)
+            printf forged | dd of=$last bs=1 seek=$(($(stat -c %s $last) - 10)) conv=notrunc
+            """);
+        Shell.Run(survivor, "cp state.cluster.json ../cluster.json");
+        using var scratch = new ScratchSpace(Path.GetTempPath());
+        using var survivors = new Survivors(new OfflineOptions(survivor, scratch), new Progress());
+
+        ClientInfo[] kept = KeptClients.Of(new StateChoice(survivors.All), survivors.All, notes: [])!;
+        Assert.Equal(!isSigned, kept.Any(client => client.Name == "spare"));
+        Assert.NotEmpty(kept);
+    }
+
     private static string Large() =>
         string.Concat(Enumerable.Range(0, Parts).Select(part => new string((char)('!' + part), PartBytes)));
 
@@ -126,6 +145,9 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
 
         public string Survivor => _directory.File("survivor");
 
+        /// <summary>The cluster's members/ after a revocation that the survivor has not seen.</summary>
+        public string LaterMembers => _directory.File("members");
+
         /// <summary>Of another replica, with all of its cluster's files, at the survivor's last batch.</summary>
         internal Digest Digest { get; private set; }
 
@@ -153,6 +175,9 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
             (long last, string other) = (Rescued.Check(Survivor).Seq!.Value.Value, replicas.Home.Replica(new(0)));
             ClusterFixture.WaitFor(() => Rescued.Check(other).Seq?.Value >= last);
             Digest = Rescued.Check(other, last).Digest;
+            Bfs(replicas, "client revoke spare");
+            await replicas.StopAsync();
+            Shell.Run(replicas.Home.Path, $"cp -r members '{LaterMembers}'");
         }
 
         public ValueTask DisposeAsync()

@@ -1,0 +1,96 @@
+using BfsCore;
+
+namespace BfsReplica.Succession;
+
+/// <summary>Decides which state a new cluster continues (docs/internals/state.md, "Succession").</summary>
+internal sealed class StateChoice
+{
+    /// <param name="survivors">At least one is intact.</param>
+    public StateChoice(IReadOnlyList<Survivor> survivors)
+    {
+        Survivor[] intact = [.. survivors.Where(survivor => survivor.IsIntact)];
+        Witnesses = intact.Max(survivor => survivor.Drive.Members.F) + 1;
+        Witnessed? agreed = intact
+            .SelectMany(survivor => survivor.Drive.Digests, (survivor, digest) => (Survivor: survivor, Digest: digest))
+            .GroupBy(pair => pair.Digest, (digest, pairs) =>
+                new Witnessed(digest.Key, [.. pairs.Select(pair => pair.Survivor)]))
+            .Where(one => one.Seq.Value > 0 && Survivor.CountReplicas(one.States) >= Witnesses)
+            .MaxBy(one => one.Seq);
+        Confirmed = agreed?.Seq;
+        Chosen = agreed is null ? intact.MaxBy(survivor => survivor.Seq)! : Among(agreed, intact);
+        Rival = agreed is null ? Array.Find(intact, Chosen.Contradicts) : null;
+        Later = [.. survivors.Where(IsLater).OrderByDescending(survivor => survivor.Reach)];
+    }
+
+    /// <summary>f+1.</summary>
+    public int Witnesses { get; }
+
+    public Survivor Chosen { get; }
+
+    /// <summary>The last batch after which f+1 replicas have the chosen state's digest, if any.</summary>
+    public SeqNum? Confirmed { get; }
+
+    /// <summary>A state that contradicts the chosen one, while too few are left to tell which is right.</summary>
+    public Survivor? Rival { get; }
+
+    /// <summary>The directories which show that the chosen state lacks later changes, the latest first.</summary>
+    public IReadOnlyList<Survivor> Later { get; }
+
+    /// <summary>Why no cluster may be founded, and what to do; null if one may.</summary>
+    /// <param name="acceptsLoss">The operator has said that later changes may be lost.</param>
+    public string? Refusal(bool acceptsLoss)
+    {
+        if (Rival is not null)
+        {
+            return $"the states in {Chosen.Directory} and {Rival.Directory} differ, and too few directories are left "
+                + "to tell which is right. Run again, with DIR/chunks in place of the directory that you trust less";
+        }
+        if (acceptsLoss || Later is not [var latest, ..])
+        {
+            return null;
+        }
+        string remedy = latest switch
+        {
+            { State: not null, IsIntact: false } =>
+                $"Its state is damaged; \"bfs rescue {latest.Directory}\" saves what is left of its files",
+            _ when !latest.IsIntact || latest.Reach > latest.Seq =>
+                "It lacks the state of that batch: name a directory that has it",
+            _ => $"{DoubtAbout(latest)}. If you trust it, run again without the other directories, or with only "
+                + "their chunks/",
+        };
+        return $"{latest.Directory} reaches batch {latest.Reach.Value}, but the new cluster would continue from batch "
+            + $"{Chosen.Seq.Value}. {remedy}. With --force, the later changes are lost";
+    }
+
+    /// <summary>
+    /// The most advanced state, unless its last batches are suspect: they follow a seal, or no other replica has them
+    /// although all are there, and a sync is on the disks of f+1 correct ones.
+    /// </summary>
+    private static Survivor Among(Witnessed agreed, Survivor[] intact)
+    {
+        Survivor first = agreed.States.MinBy(survivor => survivor.Seq)!;
+        bool isSuspect = first.SealedNanos != 0 || Survivor.CountReplicas(intact) >= first.Drive.Members.N;
+        return first.Seq == agreed.Seq && isSuspect ? first : agreed.States.MaxBy(survivor => survivor.Seq)!;
+    }
+
+    private bool IsLater(Survivor other)
+    {
+        // Batches go on while a drive is sealed, but change no file. A seal that was undone proves nothing.
+        bool hasSameSeal = Chosen.SealedNanos != 0 && other.State is not null && other.Seq == other.Reach
+            && other.SealedNanos == Chosen.SealedNanos;
+        return other.Reach > Chosen.Seq && !hasSameSeal;
+    }
+
+    private string DoubtAbout(Survivor other)
+    {
+        if (Chosen.Contradicts(other))
+        {
+            return $"Its state differs from that of {Witnesses} others";
+        }
+        return other.Drive.Digests.ContainsKey(Chosen.Seq) ? "No other replica confirms its last batches"
+            : "It is too far ahead of the others to compare";
+    }
+
+    /// <summary>The states that have one digest after a batch.</summary>
+    private sealed record Witnessed(SeqNum Seq, Survivor[] States);
+}

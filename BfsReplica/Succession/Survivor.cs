@@ -1,0 +1,80 @@
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Storage;
+using BfsReplica.Offline;
+using BfsReplica.Rescue;
+
+namespace BfsReplica.Succession;
+
+/// <summary>What is left in one directory of an earlier cluster.</summary>
+internal sealed class Survivor
+{
+    private const int MaxStableStoreBytes = 1 << 20;
+
+    /// <param name="state">Null if the directory has none that can be opened.</param>
+    /// <param name="cluster">The configuration of any state of the cluster.</param>
+    public Survivor(string directory, RescuedState? state, ClusterConfig cluster)
+    {
+        Directory = directory;
+        State = state;
+        PossibleReplicas = FindReplicas(directory, cluster.N);
+        Reach = SeqNum.Max(state?.Drive.Seq ?? default, LastCommittedIn(directory, cluster));
+    }
+
+    public string Directory { get; }
+
+    public RescuedState? State { get; }
+
+    public bool IsIntact => State?.Drive is { IsIntact: true, Seq: not null };
+
+    /// <summary>
+    /// A bit for each replica whose directory this may be. Directories with the same bits count as one witness.
+    /// </summary>
+    public ulong PossibleReplicas { get; }
+
+    /// <summary>The last batch that it has, or knows to have committed; zero if it shows none.</summary>
+    public SeqNum Reach { get; }
+
+    /// <summary>These need a <see cref="State"/>.</summary>
+    public OfflineDrive Drive => State!.Drive;
+
+    public SeqNum Seq => Drive.Seq ?? default;
+
+    /// <summary>When the drive was sealed; 0 if it is not.</summary>
+    public long SealedNanos => State!.View.Volume.Super.SealedNanos;
+
+    public static int CountReplicas(IEnumerable<Survivor> survivors) =>
+        survivors.DistinctBy(survivor => survivor.PossibleReplicas).Count();
+
+    /// <summary>Whether both states have had different digests after some batch.</summary>
+    public bool Contradicts(Survivor other) => Drive.Digests.Any(own =>
+        other.Drive.Digests.TryGetValue(own.Key, out Digest digest) && digest != own.Value);
+
+    /// <summary>
+    /// No file names its replica, but a replica stores the key counters of all others. Where that leaves a choice, the
+    /// directory's name decides.
+    /// </summary>
+    private static ulong FindReplicas(string directory, int replicas)
+    {
+        byte[] store = SmallFile.ReadOptional(Path.Combine(directory, "stable.store"), MaxStableStoreBytes) ?? [];
+        int[] possible = [.. Enumerable.Range(0, replicas).Except(FileStableStore.PrincipalsIn(store))];
+        int[] named = Array.FindAll(possible, id => Path.GetFileName(directory) == $"replica-{id}");
+        return (named.Length > 0 ? named : possible).Aggregate(0UL, (bits, id) => bits | (1UL << id));
+    }
+
+    /// <summary>Needs no image, which may be lost or damaged.</summary>
+    private static SeqNum LastCommittedIn(string directory, ClusterConfig cluster)
+    {
+        StateMeta? meta = StateMeta.Decode(ReplicaFiles.ReadMeta(directory));
+        SeqNum saved = meta?.Checkpoint ?? default;
+        try
+        {
+            using var files = ReplicaFiles.OpenLog(directory);
+            return SeqNum.Max(saved, new LoggedHistory(new SavedLog(files, isCopy: false, []), cluster).LastCommitted);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return saved;
+        }
+    }
+}
