@@ -28,6 +28,9 @@ internal sealed class SimFile(SimFileSystem disk)
     /// <summary>Changes whenever the content may have changed, or what is durable of it.</summary>
     public long Version { get; private set; }
 
+    /// <summary>By all writes so far, also those that changed nothing.</summary>
+    public long WrittenBytes { get; private set; }
+
     /// <summary>The pages that are no holes.</summary>
     public IEnumerable<long> UsedPages =>
         Enumerable.Range(0, _pages.Count).Where(page => _pages[page] is not null).Select(page => (long)page);
@@ -64,6 +67,7 @@ internal sealed class SimFile(SimFileSystem disk)
                 throw BadSector();
             }
             WriteInPage(offset, bytes[..count]);
+            WrittenBytes += count;
             offset += count;
             bytes = bytes[count..];
             SetLength(Math.Max(Length, offset));

@@ -3,6 +3,7 @@ using BfsCore.Hosting.Chunks;
 using BfsCore.Messages;
 using BfsSim.Byzantine;
 using BfsSim.Combined;
+using BfsSim.Storage;
 
 namespace BfsTests.Chunks;
 
@@ -111,16 +112,57 @@ public sealed class ChunkRepairTests
     }
 
     [Fact]
-    public void An_intact_fragment_that_the_index_has_lost_is_listed_again_without_a_fetch()
+    public void An_intact_fragment_that_the_index_lacks_is_written_and_listed_again_without_a_fetch()
     {
         using var cluster = new ChunkCluster();
         (ChunkId chunk, int holder) = WriteEverywhere(cluster);
         cluster.Disks[holder].Unlist(chunk);
         cluster.Machines[holder].Node.Crash();
+        SimFile file = cluster.Machines[holder].Node.Disk.Files.Find("fragments.2.0")!;
+        long written = file.WrittenBytes;
         cluster.Start(holder);
         cluster.Run(() => cluster.HealthOf(holder).MissingBytes > 0);
         cluster.Run(() => cluster.HealthOf(holder).MissingBytes == 0);
         Assert.DoesNotContain(cluster.Messages, m => m.Header.Tag == ChunkTag.Fetch);
+        // After a failed sync, it may be in the page cache alone.
+        Assert.Equal(chunk.Shape.DiskBytes, file.WrittenBytes - written);
+    }
+
+    [Theory]
+    [InlineData("removed")]
+    [InlineData("removed while it runs")]
+    [InlineData("cut short")]
+    [InlineData("another replica's")]
+    public void Fragments_that_are_listed_but_not_in_their_file_count_as_missing_and_are_rebuilt(string file)
+    {
+        const string Name = "fragments.2.0";
+        using var cluster = new ChunkCluster();
+        ChunkId[] chunks = cluster.WriteRound();
+        cluster.Pass(seconds: 2);
+        SimFileSystem disk = cluster.Machines[3].Node.Disk.Files;
+        cluster.Machines[3].Flaws |= Flaws.Damaged;
+        cluster.Drop(ChunkTag.Fragment, 3);
+        switch (file)
+        {
+            case "cut short":
+                disk.Find(Name)!.Resize(FragmentLayout.PlaceOf(chunks[0].Slot, 2).Offset + SimFile.PageBytes);
+                break;
+            case "another replica's":
+                disk.Link(Name, cluster.Machines[0].Node.Disk.Files.Find(Name)!.CopyTo(disk));
+                break;
+            default:
+                disk.Remove(name => name == Name);
+                break;
+        }
+        if (file != "removed while it runs")
+        {
+            cluster.Fleet.Restart(cluster.Machines[3]);
+        }
+        cluster.Pass(seconds: 3);
+
+        Assert.Equal(chunks.Sum(chunk => chunk.Bytes), cluster.HealthOf(3).MissingBytes);
+        cluster.World.Filters.Clear();
+        cluster.Work(() => chunks.All(cluster.Disks[3].Has) && cluster.HealthOf(3).MissingBytes == 0);
     }
 
     [Theory]

@@ -20,7 +20,7 @@ public sealed class SlotSurveyTests
         (var files, var index) = (new FragmentFiles(directory, 4), new FragmentIndex(directory));
         var writer = new FragmentWriter(new ChunkPort(host, null!, 4), slots, files, index, () => long.MaxValue,
             NullLogger.Instance);
-        var survey = new SlotSurvey(host, slots, files, index, writer, [1]);
+        var survey = new SlotSurvey(host, slots, files, index, new IndexCheck(files, index, 0), writer, [1]);
 
         survey.Examine(0, _ => { });
         Action overtaken = host.Pending.Dequeue();

@@ -11,7 +11,7 @@ internal sealed class ChunkDirectory(IStorageSystem system, string replicaDirect
     /// <summary>
     /// The files whose names this process has made durable; an earlier one may have ended before that.
     /// </summary>
-    private readonly HashSet<string> _durableNames = [];
+    private readonly HashSet<IPunchableFile> _durablyNamed = [];
     private readonly Lock _lock = new();
 
     /// <summary>What the store in a replica's directory on this machine takes of the disk.</summary>
@@ -44,6 +44,25 @@ internal sealed class ChunkDirectory(IStorageSystem system, string replicaDirect
         }
     }
 
+    /// <summary>
+    /// Closes the files that somebody has removed, since what is written to them would be lost. A thread that still
+    /// uses one gets an <see cref="ObjectDisposedException"/>.
+    /// </summary>
+    /// <returns>Whether there were any.</returns>
+    public bool CloseRemoved()
+    {
+        lock (_lock)
+        {
+            string[] removed = [.. _files.Keys.Where(name => !system.Exists(Path.Combine(_path, name)))];
+            foreach (string name in removed)
+            {
+                _files[name].Dispose();
+                _files.Remove(name);
+            }
+            return removed.Length > 0;
+        }
+    }
+
     /// <summary>Fills a span, and leaves the page cache as it was.</summary>
     /// <returns>False if the file is missing, too short, or cannot be read there.</returns>
     public bool TryReadAside(string name, long offset, Span<byte> bytes)
@@ -68,12 +87,13 @@ internal sealed class ChunkDirectory(IStorageSystem system, string replicaDirect
     {
         foreach (string name in names)
         {
-            OpenOrCreate(name).Sync();
-            if (!_durableNames.Contains(name))
+            IPunchableFile file = OpenOrCreate(name);
+            file.Sync();
+            if (!_durablyNamed.Contains(file))
             {
                 system.SyncDirectory(_path);
                 system.SyncDirectory(replicaDirectory);
-                _durableNames.Add(name);
+                _durablyNamed.Add(file);
             }
         }
     }

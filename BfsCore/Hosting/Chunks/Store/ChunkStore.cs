@@ -33,6 +33,8 @@ internal sealed class ChunkStore : IDisposable
     private readonly ChunkFetcher _fetcher;
     private readonly SlotSurvey _survey;
     private readonly FragmentRepair _repair;
+    private readonly FragmentWriter _writer;
+    private readonly ILogger _logger;
 
     /// <param name="table">Only to hear of its changes; <paramref name="slots"/> reads it.</param>
     public ChunkStore(ClusterConfig config, IChunkHost host, IPeerKeys keys, IAgreedSlots slots, IChunkTable table,
@@ -42,15 +44,18 @@ internal sealed class ChunkStore : IDisposable
         var files = new FragmentFiles(_directory, config.N);
         var index = new FragmentIndex(_directory);
         var writer = new FragmentWriter(_port, slots, files, index, freeBytes, logger);
+        _writer = writer;
+        _logger = logger;
         int[] families = [.. new[] { 1, (config with { Data = DataLayout.Coded }).DataFragments }.Distinct()];
-        _survey = new SlotSurvey(host, slots, files, index, writer, families);
+        _survey = new SlotSurvey(host, slots, files, index, new IndexCheck(files, index, keys.Self), writer, families);
         _fetcher = new ChunkFetcher(_port, replica => FalseAnswer?.Invoke(new ReplicaId(replica)));
-        _repair = new FragmentRepair(_port, slots, files, index, writer, _survey, _fetcher);
+        _repair = new FragmentRepair(_port, slots, index, writer, _survey, _fetcher);
         Audit = new FragmentAudit(_port, slots, files, index, writer, _survey, logger);
         Scrubber = new FragmentScrubber(slots, _survey, Audit);
         _intake = new FragmentIntake(_port, slots, writer, new SenderBudget());
         _server = new FragmentServer(_port, slots, files, index, writer, new SenderBudget()) { Lacked = Audit.OnHint };
         table.SlotChanged = writer.Listed = _survey.NoteChange;
+        _survey.Unlisted = Audit.OnUnlisted;
         writer.Failed = _survey.SearchAgain;
         table.Replaced = _survey.NoteAllChanged;
     }
@@ -134,6 +139,12 @@ internal sealed class ChunkStore : IDisposable
 
     public void OnSecond()
     {
+        if (_directory.CloseRemoved())
+        {
+            _logger.LogWarning("files in chunks/ were removed; their fragments are rebuilt from the other replicas");
+            _writer.NoteLoss();
+            _survey.SearchAllAgain();
+        }
         _survey.OnSecond();
         _repair.OnSecond();
     }

@@ -40,9 +40,10 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
         {
             isDamaged = state.Use == SlotUse.Attached && index.Read(dataFragments, slot, 1)[0] == IndexEntry.Of(state)
                 && !files.IsIntact(state.Chunk, port.Keys.Self) && !IsMisdescribed(state);
-            if (isDamaged)
+            // The survey may have found it first.
+            if (isDamaged && !index.Replace(dataFragments, slot, IndexEntry.Of(state), IndexEntry.Unverified))
             {
-                index.Replace(dataFragments, slot, IndexEntry.Of(state), IndexEntry.Unverified);
+                isDamaged = false;
             }
         }, _ =>
         {
@@ -52,6 +53,15 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
             }
             ended();
         });
+    }
+
+    /// <summary>The survey has not found a listed fragment. That is no damage if the entry was outdated.</summary>
+    public void OnUnlisted(uint slot, IndexEntry entry)
+    {
+        if (slots.Read(slot, 1)?[0] is { Use: SlotUse.Attached } state && IndexEntry.Of(state) == entry)
+        {
+            OnDamaged(slot, state);
+        }
     }
 
     /// <summary>Whether the listed fragment is there, and its writer has attached another digest.</summary>

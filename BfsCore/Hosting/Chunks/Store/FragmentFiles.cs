@@ -1,5 +1,6 @@
 using BfsCore.Chunks;
 using BfsCore.Hosting.Storage;
+using BfsCore.Messages;
 
 namespace BfsCore.Hosting.Chunks;
 
@@ -54,31 +55,53 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
     /// <summary>Reads and hashes a replica's whole fragment of a chunk. It leaves the page cache as it was.</summary>
     public bool IsIntact(in ChunkId chunk, int replica)
     {
+        ChunkMessage? stored = ReadIntact(chunk, replica);
+        stored?.Release();
+        return stored is not null;
+    }
+
+    /// <summary>
+    /// Writes an intact fragment over itself. After a failed sync, also in an earlier process, the page cache may have
+    /// it although the disk has not, and no further sync would write it.
+    /// </summary>
+    /// <returns>False if it is not intact.</returns>
+    public bool TryRewrite(in ChunkId chunk, int replica)
+    {
         (string name, long offset) = FragmentLayout.PlaceOf(chunk.Slot, chunk.DataFragments);
-        ChunkMessage stored = ChunkMessage.WithHead([], chunk.Shape.FragmentBytes + chunk.Shape.ListBytes);
-        bool isRead;
         lock (LockOf(chunk.Slot))
         {
-            isRead = directory.TryReadAside(name, offset, stored.Pooled.Memory.Span);
+            if (ReadIntact(chunk, replica) is not { } stored)
+            {
+                return false;
+            }
+            Span<byte> blocks = stored.Pooled.Buffer[..chunk.Shape.DiskBytes];
+            blocks[stored.Pooled.Length..].Clear();
+            directory.OpenOrCreate(name).Write(offset, blocks);
+            stored.Release();
+            return true;
         }
-        bool isIntact = isRead && stored.HasValidLabel(replicas) && stored.Chunk == chunk && FragmentCoding.IsIntact(
-            stored, chunk.Shape.FragmentAt(replica, chunk.Slot, replicas), firstBlock: 0, chunk.Shape.FragmentBlocks);
-        stored.Release();
-        return isIntact;
+    }
+
+    /// <summary>
+    /// Whether a slot has the label that the index lists, and the page digests of this replica's fragment. These are
+    /// its first and its last block; the data between them is not read.
+    /// </summary>
+    public bool SeemsToHave(uint slot, int dataFragments, IndexEntry entry, int replica)
+    {
+        ChunkId chunk = ChunkIn(slot, dataFragments);
+        if (!chunk.Exists || IndexEntry.Of(entry.ReservedNanos, chunk) != entry
+            || Read(ChunkHeader.Of(ChunkTag.Fetch, chunk)) is not { } ends)
+        {
+            return false;
+        }
+        bool isOwn = FragmentCoding.IsIntact(ends, chunk.Shape.FragmentAt(replica, slot, replicas), firstBlock: 0,
+            blocks: 0);
+        ends.Release();
+        return isOwn;
     }
 
     /// <summary>The chunk that the label in a slot describes; the default if there is no valid one.</summary>
-    public ChunkId ChunkIn(uint slot, int dataFragments)
-    {
-        if (directory.Open(FragmentLayout.PlaceOf(slot, dataFragments).Name) is not { } file)
-        {
-            return default;
-        }
-        lock (LockOf(slot))
-        {
-            return OccupantOf(file, slot, dataFragments)?.Chunk ?? default;
-        }
-    }
+    public ChunkId ChunkIn(uint slot, int dataFragments) => OccupantOf(slot, dataFragments)?.Chunk ?? default;
 
     /// <summary>Where the files end that continue from a slot; that slot if they do not reach it.</summary>
     public uint EndFrom(uint slot, int dataFragments)
@@ -122,6 +145,37 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
     }
 
     private Lock LockOf(uint slot) => _slotLocks[slot % _slotLocks.Length];
+
+    /// <returns>Null unless it is intact. The caller releases it.</returns>
+    private ChunkMessage? ReadIntact(in ChunkId chunk, int replica)
+    {
+        (string name, long offset) = FragmentLayout.PlaceOf(chunk.Slot, chunk.DataFragments);
+        ChunkMessage stored = ChunkMessage.WithHead([], chunk.Shape.FragmentBytes + chunk.Shape.ListBytes);
+        bool isRead;
+        lock (LockOf(chunk.Slot))
+        {
+            isRead = directory.TryReadAside(name, offset, stored.Pooled.Memory.Span);
+        }
+        if (isRead && stored.HasValidLabel(replicas) && stored.Chunk == chunk && FragmentCoding.IsIntact(
+            stored, chunk.Shape.FragmentAt(replica, chunk.Slot, replicas), firstBlock: 0, chunk.Shape.FragmentBlocks))
+        {
+            return stored;
+        }
+        stored.Release();
+        return null;
+    }
+
+    private (long ReservedNanos, ChunkId Chunk)? OccupantOf(uint slot, int dataFragments)
+    {
+        if (directory.Open(FragmentLayout.PlaceOf(slot, dataFragments).Name) is not { } file)
+        {
+            return null;
+        }
+        lock (LockOf(slot))
+        {
+            return OccupantOf(file, slot, dataFragments);
+        }
+    }
 
     private (long ReservedNanos, ChunkId Chunk)? OccupantOf(IStorageFile file, uint slot, int dataFragments)
     {

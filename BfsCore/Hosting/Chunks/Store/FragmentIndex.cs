@@ -65,14 +65,17 @@ internal sealed class FragmentIndex(ChunkDirectory directory)
     }
 
     /// <summary>Replaces an entry, unless another has taken its place.</summary>
-    public void Replace(int dataFragments, uint slot, IndexEntry entry, IndexEntry successor)
+    /// <returns>Whether it has changed.</returns>
+    public bool Replace(int dataFragments, uint slot, IndexEntry entry, IndexEntry successor)
     {
         lock (_lock)
         {
-            if (entry != successor && Read(dataFragments, slot, 1)[0] == entry)
+            if (entry == successor || Read(dataFragments, slot, 1)[0] != entry)
             {
-                Set(dataFragments, slot, successor);
+                return false;
             }
+            Set(dataFragments, slot, successor);
+            return true;
         }
     }
 }

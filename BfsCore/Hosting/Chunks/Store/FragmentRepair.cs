@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>Rebuilds the fragments that the survey finds missing, one group of slots after the other.</summary>
-internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
-    FragmentWriter writer, SlotSurvey survey, ChunkFetcher fetcher)
+internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, FragmentIndex index, FragmentWriter writer,
+    SlotSurvey survey, ChunkFetcher fetcher)
 {
     private const int MaxInFlight = 8;
 
@@ -164,16 +164,8 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
             End();
             return;
         }
-        bool isIntact = false;
-        writer.Run(() => isIntact = files.IsIntact(state.Chunk, port.Keys.Self), _ =>
-        {
-            if (isIntact)
-            {
-                writer.Commit(state.Chunk, state.ReservedNanos, EndWrite);
-                return;
-            }
-            Fetch(state, state.Chunk.Shape.FragmentAt(port.Keys.Self, slot, port.Replicas));
-        });
+        writer.Rewrite(state, EndWrite,
+            lacked: () => Fetch(state, state.Chunk.Shape.FragmentAt(port.Keys.Self, slot, port.Replicas)));
     }
 
     private void Fetch(SlotState state, int own) => fetcher.FetchFragment(state.Chunk, own, (status, data) =>

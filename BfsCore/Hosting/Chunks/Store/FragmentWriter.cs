@@ -30,7 +30,11 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
     private bool _isSyncing;
     private long? _warnedMicros;
 
-    private readonly record struct Written(ChunkId Chunk, long ReservedNanos, Action<WriteResult> Ended);
+    /// <summary>Counts the events that may have lost unsynced writes. A write that overlaps one fails.</summary>
+    private long _losses;
+
+    /// <param name="Losses">When its write began.</param>
+    private readonly record struct Written(ChunkId Chunk, long ReservedNanos, long Losses, Action<WriteResult> Ended);
 
     /// <summary>Is told each slot whose entry in the index has changed.</summary>
     public Action<uint>? Listed { get; set; }
@@ -45,6 +49,7 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
     public void Write(ChunkMessage fragment, SlotState state, Action<WriteResult> ended)
     {
         (ChunkId chunk, long savedNanos) = (fragment.Chunk, slots.SavedNanos);
+        var written = new Written(chunk, state.ReservedNanos, _losses, ended);
         WriteResult result = WriteResult.Refused;
         Run(() =>
         {
@@ -66,7 +71,7 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
             }
             if (result == WriteResult.Durable)
             {
-                Commit(chunk, state.ReservedNanos, ended);
+                Commit(written);
             }
             else
             {
@@ -75,12 +80,27 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
         });
     }
 
-    /// <summary>Syncs a fragment that is in its slot, and then lists it.</summary>
-    public void Commit(ChunkId chunk, long reservedNanos, Action<WriteResult> ended)
+    /// <summary>Stores an attached chunk's fragment again, if its slot has it intact.</summary>
+    /// <param name="lacked">Is called instead of <paramref name="ended"/> if it has not.</param>
+    public void Rewrite(SlotState state, Action<WriteResult> ended, Action lacked)
     {
-        _unsynced.Add(new Written(chunk, reservedNanos, ended));
-        SyncIfDue();
+        var written = new Written(state.Chunk, state.ReservedNanos, _losses, ended);
+        bool isWritten = false;
+        Run(() => isWritten = files.TryRewrite(state.Chunk, port.Keys.Self), _ =>
+        {
+            if (isWritten)
+            {
+                Commit(written);
+            }
+            else
+            {
+                lacked();
+            }
+        });
     }
+
+    /// <summary>What is being written, or is not synced yet, may be lost: it is neither listed nor confirmed.</summary>
+    public void NoteLoss() => _losses++;
 
     /// <summary>Runs work on the files in the background, and logs its failure.</summary>
     /// <param name="ended">Is told whether it has succeeded.</param>
@@ -93,7 +113,7 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
             {
                 work();
             }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException or ObjectDisposedException)
             {
                 failure = e;
             }
@@ -108,6 +128,13 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
         });
     }
 
+    /// <summary>Syncs a fragment that was written, and then lists it.</summary>
+    private void Commit(Written written)
+    {
+        _unsynced.Add(written);
+        SyncIfDue();
+    }
+
     private void SyncIfDue()
     {
         if (_isSyncing || _unsynced.Count == 0)
@@ -116,10 +143,11 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
         }
         List<Written> group = _unsynced;
         (_unsynced, _isSyncing) = ([], true);
+        Written[] valid = [.. group.Where(one => one.Losses == _losses)];
         Run(() =>
         {
             files.Sync(group.Select(one => one.Chunk));
-            foreach ((ChunkId chunk, long reservedNanos, _) in group)
+            foreach ((ChunkId chunk, long reservedNanos, _, _) in valid)
             {
                 index.Set(chunk.DataFragments, chunk.Slot, IndexEntry.Of(reservedNanos, chunk));
             }
@@ -129,14 +157,14 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
             if (!isSynced)
             {
                 // Linux reports a failed writeback once, and it may concern what was written meanwhile.
-                group.AddRange(_unsynced);
-                _unsynced.Clear();
+                NoteLoss();
             }
             SyncIfDue();
             foreach (Written one in group)
             {
-                (isSynced ? Listed : Failed)?.Invoke(one.Chunk.Slot);
-                one.Ended(isSynced ? WriteResult.Durable : WriteResult.Refused);
+                bool isDurable = one.Losses == _losses;
+                (isDurable ? Listed : Failed)?.Invoke(one.Chunk.Slot);
+                one.Ended(isDurable ? WriteResult.Durable : WriteResult.Refused);
             }
         });
     }

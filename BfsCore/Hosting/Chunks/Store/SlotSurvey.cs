@@ -16,7 +16,7 @@ internal readonly record struct Shortfall(int Chunks, long Bytes, long SinceMicr
 /// </summary>
 /// <param name="families">The numbers of data fragments that this cluster's chunks can have.</param>
 internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
-    FragmentWriter writer, int[] families)
+    IndexCheck indexCheck, FragmentWriter writer, int[] families)
 {
     public const int GroupSlots = 1024;
 
@@ -33,7 +33,7 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
     /// <summary>For each group with fragments to drop, the least time that a saved checkpoint must reach.</summary>
     private readonly SortedDictionary<uint, long> _awaitingSave = [];
 
-    /// <summary>The groups whose files were searched for fragments that a crash has kept out of the index.</summary>
+    /// <summary>The groups whose index was compared with the files.</summary>
     private readonly HashSet<uint> _searched = [];
     private bool _isAllDue = true;
     private bool _isRunning;
@@ -55,6 +55,9 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
 
     public ChunkTotals Totals { get; } = new();
 
+    /// <summary>Is told each slot whose listed fragment was not on the disk, with its former entry.</summary>
+    public Action<uint, IndexEntry>? Unlisted { get; set; }
+
     /// <summary>When the oldest change was noted that may not have been examined; or else the present.</summary>
     public long ExaminedMicros => Math.Min(host.NowMicros, Math.Min(_changedMicros, _roundMicros));
 
@@ -65,6 +68,13 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
     {
         _searched.Remove(slot / GroupSlots);
         NoteChange(slot);
+    }
+
+    /// <summary>Files of the store were removed.</summary>
+    public void SearchAllAgain()
+    {
+        _searched.Clear();
+        NoteAllChanged();
     }
 
     public void NoteAllChanged()
@@ -198,29 +208,23 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
             ended();
             return;
         }
-        writer.Run(() => Array.ForEach(families, family => ListOccupied(group * GroupSlots, family)), isDone =>
+        List<(uint Slot, IndexEntry Entry)> unlisted = [];
+        writer.Run(() =>
         {
+            foreach (int dataFragments in families)
+            {
+                indexCheck.UnlistAbsent(group * GroupSlots, GroupSlots, dataFragments, unlisted);
+                indexCheck.ListOccupied(group * GroupSlots, GroupSlots, dataFragments);
+            }
+        }, isDone =>
+        {
+            unlisted.ForEach(one => Unlisted?.Invoke(one.Slot, one.Entry));
             if (!isDone)
             {
                 SearchAgain(group * GroupSlots);
             }
             ended();
         });
-    }
-
-    /// <summary>On another thread.</summary>
-    private void ListOccupied(uint first, int dataFragments)
-    {
-        IndexEntry[] entries = index.Read(dataFragments, first, GroupSlots);
-        for (int i = Array.IndexOf(entries, default); i >= 0; i = Array.IndexOf(entries, default, i + 1))
-        {
-            if (files.NextOccupied(first + (uint)i, dataFragments) is not { } slot || slot - first >= GroupSlots)
-            {
-                return;
-            }
-            index.Replace(dataFragments, slot, default, IndexEntry.Unverified);
-            i = (int)(slot - first);
-        }
     }
 
     /// <summary>On another thread.</summary>
