@@ -29,10 +29,16 @@ internal enum ChunkTag : ushort
 
     /// <summary>The sender has started, perhaps with fragments that were thought lost.</summary>
     Started = 0x107,
+
+    /// <summary>The sender's disk is full: which of these fragments would the receiver drop?</summary>
+    AskDead = 0x108,
+
+    /// <summary>Those that it would.</summary>
+    Dead = 0x109,
 }
 
 internal static class ChunkTags
 {
     public static bool IsOfChunks(ReadOnlySpan<byte> message) => MessageHeader.TryReadTag(message, out MessageTag tag)
-        && (ChunkTag)tag is >= ChunkTag.Store and <= ChunkTag.Started;
+        && (ChunkTag)tag is >= ChunkTag.Store and <= ChunkTag.Dead;
 }

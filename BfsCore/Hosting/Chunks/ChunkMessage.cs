@@ -24,7 +24,9 @@ internal struct ChunkHeader
     public uint Request;
 
     /// <summary>Of a STORE with a whole chunk: a bit for each replica that is to get its fragment.</summary>
-    /// <remarks>Of a FETCH: not zero if a replica asks for its own fragment from a seed.</remarks>
+    /// <remarks>
+    /// Of a FETCH: not zero if a replica asks for its own fragment from a seed. Of a DEAD: a bit for each slot.
+    /// </remarks>
     public ulong Targets;
     public Digest Digest;
 
@@ -52,7 +54,7 @@ internal struct ChunkLabel
 
 /// <summary>
 /// A message of chunks in a pooled buffer. STORE and FRAGMENT have a whole block before their data, which is also the
-/// first block of a fragment on disk; the others end after their MACs.
+/// first block of a fragment on disk; ASK-DEAD has a list after its MACs, and the others end there.
 ///
 ///        0 <see cref="ChunkHeader"/>      64 the sender's MAC for each replica; for a client, the first
 ///      576 <see cref="ChunkLabel"/>      616 the fragments' digests

@@ -12,6 +12,8 @@ internal sealed class AgreedSlots(Replica replica, IChunkTable table, ReplicaSto
     /// <summary>An operator may have brought back an earlier state.</summary>
     public long SavedNanos => storage.SavedNanos is var saved && saved <= NowNanos ? saved : 0;
 
+    public bool LacksSpace => storage.Saver.LacksSpace;
+
     public uint EndSlot => replica.TryRead(() => table.EndSlot);
 
     public ClusterConfig Settings => replica.Applied;

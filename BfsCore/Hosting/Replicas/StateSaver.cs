@@ -94,6 +94,9 @@ internal sealed class StateSaver
     /// <summary>How many background saves in a row could not begin, or have ended without success.</summary>
     public int Failures { get; private set; }
 
+    /// <summary>A full disk has made a save fail, and none has succeeded since.</summary>
+    public bool LacksSpace { get; private set; }
+
     /// <summary>Whether the replica can continue with what is unsaved.</summary>
     public bool FitsInMemory => _file.UnsavedBytes <= GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart;
 
@@ -183,6 +186,7 @@ internal sealed class StateSaver
         catch (IOException e)
         {
             Idle.Failed();
+            LacksSpace |= DurableFile.IsDiskFull(e);
             _retryMillis = _system.NowMillis + _backoffMillis;
             _backoffMillis = Math.Min(2 * _backoffMillis, MaxRetryMillis);
             _logger.LogError("{Message}; the replica continues, and retries later", e.Message);
@@ -198,6 +202,7 @@ internal sealed class StateSaver
     private void NoteSaved()
     {
         _backoffMillis = FirstRetryMillis;
+        LacksSpace = false;
         Saves++;
         Space.EndSave();
         TellSpace();

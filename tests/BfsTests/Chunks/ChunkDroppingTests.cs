@@ -1,7 +1,11 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
+using BfsCore.Hosting.Chunks;
+using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsSim;
+using BfsSim.Byzantine;
 using BfsSim.Combined;
 using BfsSim.Services;
 using BfsSim.Storage;
@@ -163,6 +167,33 @@ public sealed class ChunkDroppingTests
         cluster.Work(() => cluster.HealthOf(1) is { IsKnown: true, Bytes: > 0 });
     }
 
+    [Fact]
+    public void A_replica_that_cannot_save_drops_what_two_others_would_and_not_what_one_says()
+    {
+        using var cluster = new ChunkCluster();
+        ChunkId live = cluster.Write().Id, dead = cluster.Write().Id;
+        SaveEverywhere(cluster);
+        Machine full = cluster.Machines[3];
+        SeqNum saved = full.Node.Disk.SavedCheckpoint;
+        cluster.Stop(3);
+        cluster.RemoveLast();
+        cluster.Work(() => cluster.Disks.Take(3).All(disk => !disk.Has(dead)));
+        cluster.MakeLie(1, self => new CallsAllDead(self));
+        cluster.Start(3);
+        cluster.Fleet.SetDiskFull(full, full: true);
+        full.Node.Disk.Files.StaysFull = true;
+        // New pages, for which the image has no room.
+        for (int i = 0; i < 100; i++)
+        {
+            cluster.Call(cluster.Writer, ChunkRequests.Create($"{i}"));
+        }
+
+        cluster.Work(() => !cluster.Disks[3].Has(dead));
+        Assert.Equal(saved, full.Node.Disk.SavedCheckpoint);
+        cluster.Pass(seconds: 10);
+        Assert.Equal([live.Slot], cluster.Disks[3].UsedSlots(2));
+    }
+
     private static void AdvanceClocks(ChunkCluster cluster) =>
         Array.ForEach(cluster.Machines, m => m.Node.AheadNanos += 2 * ChunkWire.ReservationNanos);
 
@@ -173,5 +204,26 @@ public sealed class ChunkDroppingTests
         cluster.Work(() => cluster.Machines.All(m => m.Replica.StableCheckpoint >= last));
         cluster.Run(() => cluster.Machines.All(m => m.Node.Disk.SavedCheckpoint >= last));
         cluster.Pass(seconds: 2);
+    }
+
+    private sealed class CallsAllDead(FaultyReplica self) : ISendStrategy
+    {
+        public bool HasNoDelay => true;
+
+        public void Send(int to, byte[] message, Action<byte[]> send)
+        {
+            if ((ChunkTag)FaultyReplica.TagOf(message) != ChunkTag.Dead)
+            {
+                send(message);
+                return;
+            }
+            var lie = new ChunkMessage(PooledMessage.CopyOf(message));
+            lie.Header.Targets = ulong.MaxValue;
+            lie.Sign(self.Engine.Keys, to);
+            // One replica has one vote.
+            send(lie.Pooled.Bytes.ToArray());
+            send(lie.Pooled.Bytes.ToArray());
+            lie.Release();
+        }
     }
 }

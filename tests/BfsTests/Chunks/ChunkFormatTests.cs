@@ -16,7 +16,8 @@ public sealed class ChunkFormatTests
     public void Tags_and_uses_keep_their_numbers()
     {
         Assert.Equal(
-            "Store 256, Stored 257, Refused 258, Fetch 259, Fragment 260, Missing 261, Check 262, Started 263",
+            "Store 256, Stored 257, Refused 258, Fetch 259, Fragment 260, Missing 261, Check 262, Started 263, "
+            + "AskDead 264, Dead 265",
             string.Join(", ", Enum.GetValues<ChunkTag>().Select(tag => $"{tag} {(int)tag}")));
         Assert.Equal("Free 0, Reserved 1, Attached 2",
             string.Join(", ", Enum.GetValues<SlotUse>().Select(use => $"{use} {(int)use}")));

@@ -66,6 +66,8 @@ public sealed class SlotSurveyTests
 
         public long SavedNanos => 0;
 
+        public bool LacksSpace => false;
+
         public uint EndSlot => 2;
 
         public ClusterConfig Settings => throw new NotSupportedException();

@@ -53,6 +53,8 @@ internal sealed class PlayedStores : IAgreedSlots, IChunkTable, IChunkHost, IDis
 
     public long SavedNanos => 0;
 
+    public bool LacksSpace => false;
+
     public uint EndSlot => (uint)_slots.Count;
 
     public long FragmentBytes => 0;

@@ -33,6 +33,7 @@ internal sealed class ChunkStore : IDisposable
     private readonly ChunkFetcher _fetcher;
     private readonly SlotSurvey _survey;
     private readonly FragmentRepair _repair;
+    private readonly FragmentEviction _eviction;
     private readonly FragmentWriter _writer;
     private readonly ILogger _logger;
 
@@ -48,6 +49,7 @@ internal sealed class ChunkStore : IDisposable
         _logger = logger;
         int[] families = [.. new[] { 1, (config with { Data = DataLayout.Coded }).DataFragments }.Distinct()];
         _survey = new SlotSurvey(host, slots, files, index, new IndexCheck(files, index, keys.Self), writer, families);
+        _eviction = new FragmentEviction(_port, slots, files, index, writer, config.Quorums.Weak, families);
         _fetcher = new ChunkFetcher(_port, replica => FalseAnswer?.Invoke(new ReplicaId(replica)));
         _repair = new FragmentRepair(_port, slots, index, writer, _survey, _fetcher);
         Audit = new FragmentAudit(_port, slots, files, index, writer, _survey, logger);
@@ -55,6 +57,7 @@ internal sealed class ChunkStore : IDisposable
         _intake = new FragmentIntake(_port, slots, writer, new SenderBudget());
         _server = new FragmentServer(_port, slots, files, index, writer, new SenderBudget()) { Lacked = Audit.OnHint };
         table.SlotChanged = writer.Listed = _survey.NoteChange;
+        _eviction.Dropped = _survey.NoteChange;
         _survey.Unlisted = Audit.OnUnlisted;
         writer.Failed = _survey.SearchAgain;
         table.Replaced = _survey.NoteAllChanged;
@@ -134,6 +137,15 @@ internal sealed class ChunkStore : IDisposable
             case ChunkTag.Started when message.Header.Sender < _port.Replicas:
                 _repair.OnPeerStarted();
                 break;
+            case ChunkTag.AskDead when message.Header.Sender < _port.Replicas:
+                if (DeadQuestion.Read(message, _port.Replicas) is { } question)
+                {
+                    _port.Send(message.Header.Sender, question.AnswerFrom(_slots));
+                }
+                break;
+            case ChunkTag.Dead when message.Header.Sender < _port.Replicas:
+                _eviction.OnAnswer(message.Header);
+                break;
         }
     }
 
@@ -147,6 +159,7 @@ internal sealed class ChunkStore : IDisposable
         }
         _survey.OnSecond();
         _repair.OnSecond();
+        _eviction.OnSecond();
     }
 
     /// <summary>Once the host runs no more work.</summary>

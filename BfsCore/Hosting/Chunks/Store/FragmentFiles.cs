@@ -103,6 +103,9 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
     /// <summary>The chunk that the label in a slot describes; the default if there is no valid one.</summary>
     public ChunkId ChunkIn(uint slot, int dataFragments) => OccupantOf(slot, dataFragments)?.Chunk ?? default;
 
+    /// <summary>The reservation that the label in a slot names; 0 if there is no valid one.</summary>
+    public long ReservedNanosIn(uint slot, int dataFragments) => OccupantOf(slot, dataFragments)?.ReservedNanos ?? 0;
+
     /// <summary>Where the files end that continue from a slot; that slot if they do not reach it.</summary>
     public uint EndFrom(uint slot, int dataFragments)
     {
@@ -141,6 +144,22 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
             }
             file.Punch(offset, ChunkShape.Full(dataFragments).DiskBytes);
             return null;
+        }
+    }
+
+    /// <summary>Returns the space of a fragment that a correct replica would <see cref="Drop"/>.</summary>
+    /// <returns>False if the slot has no fragment of that reservation.</returns>
+    public bool DropDead(uint slot, int dataFragments, long reservedNanos)
+    {
+        (string name, long offset) = FragmentLayout.PlaceOf(slot, dataFragments);
+        lock (LockOf(slot))
+        {
+            if (OccupantOf(slot, dataFragments)?.ReservedNanos != reservedNanos)
+            {
+                return false;
+            }
+            directory.OpenOrCreate(name).Punch(offset, ChunkShape.Full(dataFragments).DiskBytes);
+            return true;
         }
     }
 

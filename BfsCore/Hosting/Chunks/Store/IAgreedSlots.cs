@@ -14,6 +14,9 @@ internal interface IAgreedSlots
     /// </summary>
     long SavedNanos { get; }
 
+    /// <summary>The last save has failed because the disk is full.</summary>
+    bool LacksSpace { get; }
+
     /// <inheritdoc cref="IChunkTable.EndSlot"/>
     uint EndSlot { get; }
 

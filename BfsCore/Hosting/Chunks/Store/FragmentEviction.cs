@@ -1,0 +1,164 @@
+namespace BfsCore.Hosting.Chunks;
+
+/// <summary>
+/// Frees dead fragments while the disk is too full for the save that would let the survey drop them, and even while the
+/// state is not whole. It passes over the store, and drops what f+1 other replicas would drop: one of them is correct,
+/// and has the saved checkpoint that the rule needs (docs/internals/chunks.md, "Dropping").
+/// </summary>
+/// <param name="witnesses">How many replicas include a correct one.</param>
+/// <param name="families">The numbers of data fragments that this cluster's chunks can have.</param>
+internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
+    FragmentWriter writer, int witnesses, int[] families)
+{
+    private const long AnswerMicros = 1_000_000;
+
+    /// <summary>The least time between two passes. After a longer pass, the pause is as long.</summary>
+    private const long PauseMicros = 3_000_000;
+
+    /// <summary>Null between passes.</summary>
+    private long? _passBeganMicros;
+    private long _nextPassMicros;
+    private Poll? _poll;
+
+    /// <summary>Is told each slot that was emptied.</summary>
+    public Action<uint>? Dropped { get; set; }
+
+    private ulong Others => port.All & ~ChunkPort.BitOf(port.Keys.Self);
+
+    public void OnSecond()
+    {
+        if (_passBeganMicros is null && slots.LacksSpace && port.Host.NowMicros >= _nextPassMicros)
+        {
+            _passBeganMicros = port.Host.NowMicros;
+            Continue(new Place(Family: 0, FirstSlot: 0));
+        }
+    }
+
+    /// <param name="answer">An authentic DEAD of a replica.</param>
+    public void OnAnswer(in ChunkHeader answer)
+    {
+        if (_poll is not { } poll || answer.Slot != poll.Question.FirstSlot || answer.Digest != poll.Question.Digest)
+        {
+            return;
+        }
+        poll.Answers[answer.Sender] = answer.Targets;
+        int silent = port.Replicas - 1 - poll.Answers.Count;
+        if (poll.Asked.All(i => poll.VotesFor(i) >= witnesses || poll.VotesFor(i) + silent < witnesses))
+        {
+            End(poll);
+        }
+    }
+
+    private void Continue(Place place)
+    {
+        if (place.Family == families.Length || !slots.LacksSpace)
+        {
+            long now = port.Host.NowMicros;
+            _nextPassMicros = now + Math.Max(PauseMicros, now - _passBeganMicros!.Value);
+            _passBeganMicros = null;
+            return;
+        }
+        long[]? reservations = null;
+        writer.Run(() => reservations = ReadReservations(place), _ =>
+        {
+            if (reservations is null)
+            {
+                Continue(new Place(place.Family + 1, FirstSlot: 0));
+            }
+            else if (reservations.ContainsAnyExcept(0))
+            {
+                Ask(new Poll(place, new DeadQuestion(place.FirstSlot, reservations)));
+            }
+            else
+            {
+                Continue(place.Next);
+            }
+        });
+    }
+
+    /// <summary>On another thread.</summary>
+    /// <returns>Null beyond the last fragment.</returns>
+    private long[]? ReadReservations(Place place)
+    {
+        int dataFragments = families[place.Family];
+        uint first = place.FirstSlot;
+        if (first >= index.EndSlot(dataFragments) && files.EndFrom(first, dataFragments) == first)
+        {
+            return null;
+        }
+        long[] reservations = [.. index.Read(dataFragments, first, DeadQuestion.Slots).Select(e => e.ReservedNanos)];
+        // A full disk may have kept fragments out of the index.
+        for (int i = Array.IndexOf(reservations, 0); i >= 0; i = Array.IndexOf(reservations, 0, i + 1))
+        {
+            if (files.NextOccupied(first + (uint)i, dataFragments) is not { } slot
+                || slot - first >= DeadQuestion.Slots)
+            {
+                break;
+            }
+            i = (int)(slot - first);
+            reservations[i] = files.ReservedNanosIn(slot, dataFragments);
+        }
+        return reservations;
+    }
+
+    private void Ask(Poll poll)
+    {
+        _poll = poll;
+        foreach (int replica in port.In(Others))
+        {
+            ChunkMessage message = poll.Question.ToMessage(port.Replicas);
+            port.Send(replica, message);
+            message.Release();
+        }
+        port.Host.After(AnswerMicros, () => End(poll));
+    }
+
+    private void End(Poll poll)
+    {
+        if (!ReferenceEquals(_poll, poll))
+        {
+            return;
+        }
+        _poll = null;
+        int dataFragments = families[poll.Place.Family];
+        (uint Slot, long ReservedNanos)[] dead = [.. poll.Asked.Where(i => poll.VotesFor(i) >= witnesses)
+            .Select(i => (poll.Place.FirstSlot + (uint)i, poll.Question.ReservedNanos[i]))];
+        writer.Run(() => Drop(dead, dataFragments), _ =>
+        {
+            Array.ForEach(dead, fragment => Dropped?.Invoke(fragment.Slot));
+            Continue(poll.Place.Next);
+        });
+    }
+
+    /// <summary>On another thread. The index comes last, because writing it may need space.</summary>
+    private void Drop((uint Slot, long ReservedNanos)[] dead, int dataFragments)
+    {
+        bool[] isDropped = [.. dead.Select(one => files.DropDead(one.Slot, dataFragments, one.ReservedNanos))];
+        foreach ((int i, (uint slot, long reservedNanos)) in dead.Index())
+        {
+            IndexEntry entry = index.Read(dataFragments, slot, 1)[0];
+            if (entry.ReservedNanos == reservedNanos)
+            {
+                index.Replace(dataFragments, slot, entry, isDropped[i] ? default : IndexEntry.Unverified);
+            }
+        }
+    }
+
+    /// <param name="Family">An index of the families.</param>
+    private readonly record struct Place(int Family, uint FirstSlot)
+    {
+        public Place Next => this with { FirstSlot = FirstSlot + DeadQuestion.Slots };
+    }
+
+    private sealed record Poll(Place Place, DeadQuestion Question)
+    {
+        /// <summary>By replica, a bit for each slot.</summary>
+        public Dictionary<int, ulong> Answers { get; } = [];
+
+        /// <summary>The slots that have fragments, counted from the first.</summary>
+        public IEnumerable<int> Asked =>
+            Enumerable.Range(0, DeadQuestion.Slots).Where(i => Question.ReservedNanos[i] != 0);
+
+        public int VotesFor(int i) => Answers.Values.Count(dead => ((dead >> i) & 1) != 0);
+    }
+}
