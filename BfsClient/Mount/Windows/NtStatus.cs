@@ -52,7 +52,7 @@ internal static class NtStatuses
         Errno.EPERM or Errno.EACCES or Errno.ENOKEY => NtStatus.AccessDenied,
         Errno.ENOENT => NtStatus.ObjectNameNotFound,
         Errno.EINTR => NtStatus.Cancelled,
-        Errno.EIO => NtStatus.IoDeviceError,
+        Errno.EIO or Errno.ECANCELED => NtStatus.IoDeviceError,
         Errno.ENXIO or Errno.ENODEV => NtStatus.NoSuchDevice,
         Errno.EBADF => NtStatus.InvalidHandle,
         Errno.EAGAIN or Errno.EBUSY => NtStatus.SharingViolation,
