@@ -27,7 +27,7 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         byte[] buffer = buffers.Rent(count);
         if (fillsPages)
         {
-            pages.BeginRead(file.Handle);
+            pages.BeginRead(file.Handle, request.Caller.Pid);
         }
         try
         {
@@ -156,6 +156,10 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
             if (file.BypassesPages)
             {
                 await pages.AfterDirectWriteAsync(file);
+            }
+            else
+            {
+                kernel.NotePageWrite(node, request.Caller.Pid);
             }
         }
         requests.ReplyStruct(request, new FuseWriteOut { Size = write.Size }, error);

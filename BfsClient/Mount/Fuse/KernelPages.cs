@@ -75,6 +75,11 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
             return default;
         }
         writers.Observe(reply.Value);
+        if (view.TakeMayLackWrite(reply.Value.Handle.Packed))
+        {
+            // The new times would drop the pages too, but the kernel discards them if they cross the next write.
+            return DropAndExtendAsync(reply.Value);
+        }
         return WouldExtend(reply.Value) ? ExtendInTurnAsync(reply.Value) : default;
     }
 
@@ -115,9 +120,9 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
     }
 
     /// <summary>The kernel has locked pages, and asks for their content.</summary>
-    public void BeginRead(FileHandle file)
+    public void BeginRead(FileHandle file, uint thread)
     {
-        view.NoteFilled(file.Packed);
+        view.NoteFilled(file.Packed, thread);
         _reads[file.Packed] = _reads.GetValueOrDefault(file.Packed) + 1;
     }
 
@@ -148,6 +153,15 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
     {
         using Turn turn = await TakeTurnAsync(file.Handle);
         await ExtendNowAsync(inodes.Find(file.Handle)?.Newest(file).AsPlaintext() ?? file);
+    }
+
+    private async ValueTask DropAndExtendAsync(FileAttributes file)
+    {
+        await DropAsync(file.Handle);
+        if (WouldExtend(file))
+        {
+            await ExtendInTurnAsync(file);
+        }
     }
 
     private async ValueTask ExtendNowAsync(FileAttributes file)

@@ -13,6 +13,8 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
 {
     public const int DefaultMaxNodes = 1 << 18;
 
+    private const uint SeveralThreads = uint.MaxValue;
+
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
     // A logical clock for eviction.
@@ -113,12 +115,37 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
         _entries.TryGetValue(node, out Entry entry) && entry.Pages != 0 && entry.Pages == entry.Sent;
 
     /// <summary>The kernel asks for pages of the file.</summary>
-    public void NoteFilled(ulong node)
+    /// <param name="thread">0 if it is unknown.</param>
+    public void NoteFilled(ulong node, uint thread)
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
-            _entries[node] = entry with { IsFilled = true };
+            bool isAlone = thread != 0 && (entry.Filler == 0 || entry.Filler == thread);
+            _entries[node] = entry with { IsFilled = true, Filler = isAlone ? thread : SeveralThreads };
         }
+    }
+
+    /// <summary>
+    /// A write through the pages has its result. The kernel unlocks a page before it sends its write, so another thread
+    /// may have dropped that page meanwhile, and read the old content again.
+    /// </summary>
+    public void NotePageWrite(ulong node, uint thread)
+    {
+        if (_entries.TryGetValue(node, out Entry entry) && entry.Filler != 0)
+        {
+            _entries[node] = entry with { Filler = 0, MayLackWrite = entry.MayLackWrite || entry.Filler != thread };
+        }
+    }
+
+    /// <summary>Whether that may have happened to a page since the last such question.</summary>
+    public bool TakeMayLackWrite(ulong node)
+    {
+        if (!_entries.TryGetValue(node, out Entry entry) || !entry.MayLackWrite)
+        {
+            return false;
+        }
+        _entries[node] = entry with { MayLackWrite = false };
+        return true;
     }
 
     /// <summary>Whether the kernel may have asked for pages of the file since the last such question.</summary>
@@ -190,5 +217,8 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
     /// <param name="Size">Bounds of its cached size.</param>
     /// <param name="LastUsed"><see cref="_now"/> at the last update.</param>
     /// <param name="IsFilled">See <see cref="TakeFilled"/>.</param>
-    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, long LastUsed, bool IsFilled);
+    /// <param name="Filler">The thread that has asked for pages since the last write through them; 0 if none.</param>
+    /// <param name="MayLackWrite">See <see cref="TakeMayLackWrite"/>.</param>
+    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, long LastUsed, bool IsFilled,
+        uint Filler, bool MayLackWrite);
 }

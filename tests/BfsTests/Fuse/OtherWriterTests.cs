@@ -51,6 +51,19 @@ public sealed class OtherWriterTests : IDisposable
         Assert.Equal(0, _mount.Kernel.Session.ActiveRequests);
     }
 
+    [Theory]
+    [InlineData(0u, 0)]
+    [InlineData(1u, 1)]
+    public void Pages_that_another_thread_has_read_beside_a_write_go_before_the_next_attributes(uint away, int drops)
+    {
+        (ulong file, ulong handle) = OpenAndRead("old");
+        _mount.Kernel.Pid += away;
+        _mount.Write(file, handle, 0, "new");
+        _mount.Reply<FuseAttrOut>(FuseOpcode.GetAttr, file);
+        _mount.Reply<FuseAttrOut>(FuseOpcode.GetAttr, file);
+        Assert.Equal(drops, _mount.Invalidations.Count);
+    }
+
     [Fact]
     public void A_listing_has_no_attributes_of_an_open_file_that_has_grown()
     {
