@@ -59,6 +59,10 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
                 // A program that extends a lost record lock would act on what it read under it.
                 status = holds ? Errno.EIO : Errno.EAGAIN;
             }
+            if (status == Errno.Ok)
+            {
+                inode.NoteLockGranted();
+            }
             if (status != Errno.EAGAIN || !waits)
             {
                 return status;

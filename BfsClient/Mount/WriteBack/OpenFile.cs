@@ -81,10 +81,11 @@ public sealed class OpenFile
 
     /// <summary>
     /// Where its writes go, once earlier ones went to a conflict file: one save must not end up in two files. Zero if
-    /// there was no conflict since it was opened.
+    /// there was no conflict since it was opened, or since the file was last locked.
     /// </summary>
     internal FileHandle ConflictFile =>
-        Inode.ConflictFiles.Count > _earlierConflicts ? Inode.ConflictFiles[_earlierConflicts] : default;
+        Math.Max(_earlierConflicts, Inode.ConflictsBeforeLock) is var next && next < Inode.ConflictFiles.Count
+            ? Inode.ConflictFiles[next] : default;
 
     internal Credentials Opener { get; }
 

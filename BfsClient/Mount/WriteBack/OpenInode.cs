@@ -57,6 +57,9 @@ internal sealed class OpenInode(CachedInode cached)
     /// <summary>The files that its late changes went to while it was in use here, in order.</summary>
     public IReadOnlyList<FileHandle> ConflictFiles { get; private set; } = [];
 
+    /// <summary>How many of them there were when a program last got a lock.</summary>
+    public int ConflictsBeforeLock { get; private set; }
+
     /// <summary>Null until it is first locked.</summary>
     public LockedFile? Locked { get; private set; }
 
@@ -102,6 +105,9 @@ internal sealed class OpenInode(CachedInode cached)
     }
 
     public void NoteConflict(FileHandle conflictFile) => ConflictFiles = [.. ConflictFiles, conflictFile];
+
+    /// <summary>A lock's holder reads the file itself, so the next holder must find its writes there.</summary>
+    public void NoteLockGranted() => ConflictsBeforeLock = ConflictFiles.Count;
 
     /// <summary>The next close and the next fsync of each open file fail with EIO.</summary>
     public void NoteLoss()

@@ -58,7 +58,7 @@ public sealed class ConflictTests : IDisposable
     }
 
     [Fact]
-    public void The_rest_of_a_save_follows_it_into_the_conflict_file()
+    public void The_rest_of_a_save_follows_it_into_the_conflict_file_until_the_file_is_locked()
     {
         OpenFile file = _holder.Open(Handle(_holder, "warm7"));
         CutOff();
@@ -77,6 +77,11 @@ public sealed class ConflictTests : IDisposable
         Assert.Equal("their longer text", Load(_holder, Home, "warm7"));
         Rewrite(_holder, "warm7", "resolved");
         Assert.Equal("resolved", There("warm7"));
+
+        Assert.Equal(Errno.Ok, _holder.Lock(file));
+        _holder.Write(file, 0, "a locked");
+        Assert.Equal(Errno.Ok, _holder.Fsync(file));
+        Assert.Equal(("a locked", "first second third"), (There("warm7"), OnlyCopy()));
     }
 
     [Theory]

@@ -95,7 +95,8 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         {
             IsLate = by is { Mount.DefersWrites: true },
             IsUnsent = by is { Mount.DefersWrites: true },
-            DivertedTo = _conflictFiles.Find(copy => copy.Mount == by?.Mount && copy.ReportedMicros >= by.BeganMicros),
+            DivertedTo = _conflictFiles.Find(copy => copy.Mount == by?.Mount && copy.ReportedMicros >= by.BeganMicros
+                && !IsLockedSince(copy, under)),
         };
         _writes[record].Add(write);
         by?.Unsynced.Add(write);
@@ -134,7 +135,8 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     public void NoteStore(FileWrite write)
     {
         write.IsStore = true;
-        write.DivertedTo ??= _conflictFiles.FindLast(copy => copy.Mount == write.By!.Mount);
+        write.DivertedTo ??=
+            _conflictFiles.FindLast(copy => copy.Mount == write.By!.Mount && !IsLockedSince(copy, write.Under));
     }
 
     /// <summary>A mount goes away with the delegation. What it has closed since a moment may be unsent.</summary>
@@ -182,9 +184,9 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         {
             bool isDiverted = write.BeganMicros > copy.ReportedMicros
                 ? write.By!.EndedMicros < copy.ReportedMicros : write.IsUnsent;
-            if (!isDiverted && write.EndedMicros > copy.ReportedMicros)
+            if ((!isDiverted || write.Under is not null) && write.EndedMicros > copy.ReportedMicros)
             {
-                // Its open or its call has overlapped with the conflict.
+                // Its open, its lock or its call has overlapped with the conflict.
                 continue;
             }
             // One that was sent in time is in the original, where another mount may have replaced it.
@@ -248,6 +250,10 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     }
 
     public override string ToString() => $"file {number} ({discipline})";
+
+    /// <summary>Writes under such a lock go to the file itself again.</summary>
+    private static bool IsLockedSince(ConflictFile copy, HeldLock? under) =>
+        under?.RequestedMicros > copy.ReportedMicros;
 
     private void NoteArrival(FileWrite write, long nowMicros)
     {

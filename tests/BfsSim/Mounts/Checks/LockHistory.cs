@@ -14,6 +14,8 @@ internal sealed class HeldLock(Opening by, bool isExclusive, int first, int last
     /// <summary>Its place among the file's locks; null if the mount was absent during the call.</summary>
     public long? Order { get; set; }
 
+    public long RequestedMicros => requestedMicros;
+
     public long GrantedMicros { get; set; }
 
     public bool MayBeLost => by.Mount.AnySince(requestedMicros);
