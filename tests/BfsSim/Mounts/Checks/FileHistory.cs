@@ -67,8 +67,8 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
 /// The writes to one file, and the check of each read against them. A read may show any write that is not followed by
 /// one which it must see: those closed before it opened the file, those under earlier locks if it holds one, and those
 /// on its own mount. The one exception is an <em>overtaken</em> write (docs/reference/semantics.md): the kernel unlocks
-/// its page before it sends it, so an open can drop that page, and a reader cache the old data. The relay cannot
-/// invalidate the page before it replies, because the writer may hold its lock.
+/// its page before it sends it, so an open or a stat can drop that page, and a reader cache the old data. The relay
+/// cannot invalidate the page before it replies, because the writer may hold its lock.
 /// </summary>
 internal sealed class FileHistory(int number, Discipline discipline, Tally tally)
 {

@@ -262,7 +262,7 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         await PageCache.WaitForWritebackAsync(inode, page.Index);
         Errno status = await SendWriteAsync(thread, file, offset, data);
         page.IsUpToDate &= status == Errno.Ok;
-        file.WasWriteOvertaken = page.WasDroppedByOpen && inode.Pages.ContainsKey(page.Index);
+        file.WasWriteOvertaken = page.WasDroppedByCall && inode.Pages.ContainsKey(page.Index);
         return status;
     }
 
@@ -286,7 +286,7 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         }
         Errno status = await SendWriteAsync(thread, file, offset, data);
         pages.ForEach(page => page.IsUpToDate &= status == Errno.Ok);
-        file.WasWriteOvertaken = pages.Exists(page => page.WasDroppedByOpen && inode.Pages.ContainsKey(page.Index));
+        file.WasWriteOvertaken = pages.Exists(page => page.WasDroppedByCall && inode.Pages.ContainsKey(page.Index));
         return status;
     }
 

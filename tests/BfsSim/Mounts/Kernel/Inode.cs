@@ -118,8 +118,8 @@ internal sealed class Page(long index, Scheduler scheduler)
     /// <summary>No longer in its inode's cache.</summary>
     public bool IsRemoved { get; set; }
 
-    /// <summary>An open without FOPEN_KEEP_CACHE has removed it.</summary>
-    public bool WasDroppedByOpen { get; set; }
+    /// <summary>An open without FOPEN_KEEP_CACHE has removed it, or a reply with new attributes.</summary>
+    public bool WasDroppedByCall { get; set; }
 }
 
 /// <summary>An open file: struct fuse_file.</summary>
@@ -140,7 +140,7 @@ internal sealed class KernelFile(Inode inode, OpenFlags flags, FuseOpenOut opene
 
     public bool HasUsedFlock { get; set; }
 
-    /// <summary>For the checks: an open dropped the page during its last write, and a reader cached it again.</summary>
+    /// <summary>For the checks: a call dropped the page during its last write, and a reader cached it again.</summary>
     public bool WasWriteOvertaken { get; set; }
 
     /// <summary>Locks of flock(2) belong to the open file, not to a process.</summary>

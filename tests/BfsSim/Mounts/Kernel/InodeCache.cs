@@ -186,7 +186,7 @@ internal sealed class InodeCache
             {
                 await PageCache.TruncateAsync(inode, (long)attributes.Size);
             }
-            await Pages.InvalidateAsync(inode);
+            await Pages.InvalidateAsync(inode, isByCall: true);
         }
     }
 }

@@ -55,7 +55,7 @@ internal sealed class PageCache(Scheduler scheduler, FuseConnection connection, 
     }
 
     /// <summary>Drops pages, after writing those that are dirty (invalidate_inode_pages2_range).</summary>
-    public async Task InvalidateAsync(Inode inode, long first = 0, long last = long.MaxValue, bool isOpen = false)
+    public async Task InvalidateAsync(Inode inode, long first = 0, long last = long.MaxValue, bool isByCall = false)
     {
         foreach (Page page in inode.Pages.Values.Where(p => p.Index >= first && p.Index <= last).ToList())
         {
@@ -66,7 +66,7 @@ internal sealed class PageCache(Scheduler scheduler, FuseConnection connection, 
                 await BeginWritebackAsync(inode, page);
                 await WaitForWritebackAsync(inode, page.Index);
             }
-            page.WasDroppedByOpen |= isOpen && !page.IsRemoved;
+            page.WasDroppedByCall |= isByCall && !page.IsRemoved;
             Remove(inode, page);
         }
     }

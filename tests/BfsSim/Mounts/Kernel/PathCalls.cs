@@ -212,7 +212,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         }
         else if (!file.KeepsPages)
         {
-            await inodes.Pages.InvalidateAsync(inode, isOpen: true);
+            await inodes.Pages.InvalidateAsync(inode, isByCall: true);
         }
         return file;
     }
