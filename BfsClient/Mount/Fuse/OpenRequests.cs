@@ -218,7 +218,8 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
         // The first write through the pages would cost a request for the file's capabilities.
         bool onlyFills = isCreation && (file.Mode & OpenMode.Write) != 0;
         // An appender must not fill pages at the kernel's end of the file: another mount may have appended too.
-        file.BypassesPages = options.Strict || (MayBypassPages && (onlyFills || file.Appends || writers.AreActive(file)));
+        file.BypassesPages =
+            options.Strict || (MayBypassPages && (onlyFills || file.Appends || writers.AreActive(file)));
         watch.NoteOpened(file);
         uint flags = file.BypassesPages ? FuseConstants.OpenDirectIo : 0;
         if (pagesHold && !options.Strict)
