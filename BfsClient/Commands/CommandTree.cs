@@ -98,6 +98,7 @@ internal static class CommandTree
         }
         try
         {
+            RawArguments.RequireUsable(parsed);
             return parsed.Invoke(
                 new InvocationConfiguration { EnableDefaultExceptionHandler = false, Output = output });
         }

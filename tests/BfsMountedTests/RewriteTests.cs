@@ -43,6 +43,24 @@ public sealed class RewriteTests : ClusterTest
 
         RequireDifferences(drive, other);
         RequireThatNoWriteIsUndone(Cluster.Mount(), Cluster.Mount("other"));
+        RequireThatNamesNeedNotBeUtf8(drive);
+    }
+
+    private void RequireThatNamesNeedNotBeUtf8(string drive)
+    {
+        string said = Cluster.Work(drive, $$"""
+            bfs() { dotnet '{{ClusterFixture.Program}}' "$@" 2>&1; }
+            mkdir legacy; cd legacy; mkdir $'\340' $'\341'
+            for name in *; do head -c 1M /dev/urandom > "$name/file"; sync "$name/file"; done
+            mkdir $'\342'; bfs encryption enable $'\342'
+            bfs quota set $'\341' --files 9
+            bfs cluster set data copies --cluster '{{Cluster.Home}}'
+            bfs rewrite $'\340' $'\341'
+            cd $'\340'; bfs cluster init --cluster new || true
+            """);
+        Assert.All([@"encrypted \342", @"limited \341", @"legacy/\340/new' is not UTF-8"],
+            line => Assert.Contains(line, said));
+        Assert.Contains(TestedCluster.IsCrashOnly ? "nothing was rewritten" : "of 2 files as copies", said);
     }
 
     /// <summary>Leaves the drive unmounted.</summary>

@@ -35,7 +35,7 @@ internal sealed class EncryptedDirectory : IDisposable
     /// <summary>From before the command's changes.</summary>
     public EncryptionReport Report { get; }
 
-    public bool IsEmpty => !Directory.EnumerateFileSystemEntries(Path).Any();
+    public bool IsEmpty => _control.IsEmpty;
 
     public static CommandException Refusal(string path, Errno error) => new(error switch
     {

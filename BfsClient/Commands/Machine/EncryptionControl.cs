@@ -21,6 +21,9 @@ internal sealed unsafe class EncryptionControl(int descriptor) : IDisposable
 {
     private readonly Errno _openError = descriptor < 0 ? (Errno)Marshal.GetLastPInvokeError() : Errno.Ok;
 
+    /// <summary>Asks by descriptor, because .NET cannot list a path that is not UTF-8.</summary>
+    public bool IsEmpty => !Directory.EnumerateFileSystemEntries($"/proc/self/fd/{descriptor}").Any();
+
     public static EncryptionControl Open(ReadOnlySpan<byte> path) =>
         new(Native.OpenAt(Native.WorkingDirectory, [.. path, 0], Native.OpenCloseOnExec | Native.OpenNonBlocking));
 

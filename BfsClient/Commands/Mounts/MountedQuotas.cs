@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using BfsClient.Commands.Snapshots;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 
@@ -21,7 +22,8 @@ internal sealed unsafe class MountedQuotas : IDisposable
     public MountedQuotas(string path)
     {
         _path = path;
-        _descriptor = Native.Open(path, Native.OpenCloseOnExec | Native.OpenNonBlocking);
+        _descriptor = Native.OpenAt(Native.WorkingDirectory, [.. RawPath.Encode(path), 0],
+            Native.OpenCloseOnExec | Native.OpenNonBlocking);
         if (_descriptor < 0)
         {
             throw new CommandException($"{path}: {Native.ErrorText(Marshal.GetLastPInvokeError())}");

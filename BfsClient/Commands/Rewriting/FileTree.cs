@@ -45,7 +45,7 @@ internal sealed unsafe class FileTree
     /// <exception cref="CommandException">The path is no regular file or directory.</exception>
     public FileTree(string path)
     {
-        byte[] bytes = RawPath.Encode(RawPath.OfArgument(path));
+        byte[] bytes = RawPath.Encode(path);
         // It puts a slash before every name.
         string shown = PrintableName.OfPath(bytes)[1..];
         Root = Find(Native.WorkingDirectory, bytes, shown)

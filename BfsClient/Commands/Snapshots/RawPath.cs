@@ -14,31 +14,25 @@ internal static class RawPath
 {
     private const int EscapeBase = 0xDC00;
     private const int MaxWorkingDirectoryBytes = 4096;
-    private const string Replacement = "\uFFFD";
+    private const char Replacement = '\uFFFD';
 
-    /// <summary>An argument of this process, with the bytes that it was given.</summary>
-    public static string OfArgument(string argument) => !OperatingSystem.IsLinux() || !IsDamaged(argument) ? argument
-        : Recover(argument, File.ReadAllBytes("/proc/self/cmdline"));
+    /// <summary>The arguments of this process, with the bytes that it was given.</summary>
+    public static string[] OfArguments(string[] arguments) =>
+        OperatingSystem.IsLinux() && Array.Exists(arguments, word => word.Contains(Replacement))
+            ? LastWords(File.ReadAllBytes("/proc/self/cmdline"), arguments.Length) : arguments;
+
+    /// <summary>False if it has bytes that are not UTF-8, for which .NET's file calls would use another name.</summary>
+    public static bool IsText(string path) => Utf8.IsValid(Encode(path));
 
     /// <summary>Makes a relative path absolute if the working directory is not UTF-8.</summary>
     public static string InWorkingDirectory(string path) =>
         OperatingSystem.IsLinux() && WorkingDirectory() is { } bytes && !Utf8.IsValid(bytes)
             ? Path.Combine(Decode(bytes), path) : path;
 
-    /// <param name="commandLine">All arguments, each followed by a zero.</param>
-    public static string Recover(string argument, ReadOnlySpan<byte> commandLine)
-    {
-        foreach (Range word in commandLine.Split((byte)0))
-        {
-            // Decoders differ in how many replacement characters they make of a sequence.
-            ReadOnlySpan<byte> bytes = commandLine[word];
-            if (!Utf8.IsValid(bytes) && Intact(Encoding.UTF8.GetString(bytes)) == Intact(argument))
-            {
-                return Decode(bytes);
-            }
-        }
-        return argument;
-    }
+    /// <summary>By position: names that differ only in such bytes look alike once the runtime has read them.</summary>
+    /// <param name="commandLine">The runtime's words and then the program's, each followed by a zero.</param>
+    public static string[] LastWords(ReadOnlySpan<byte> commandLine, int count) =>
+        Decode(commandLine[..^1]).Split('\0')[^count..];
 
     public static byte[] Encode(string path)
     {
@@ -72,10 +66,6 @@ internal static class RawPath
         bool isKnown = Native.GetWorkingDirectory(buffer, (nuint)buffer.Length) != 0;
         return isKnown ? buffer[..Array.IndexOf(buffer, (byte)0)] : null;
     }
-
-    private static bool IsDamaged(string text) => text.Contains(Replacement, StringComparison.Ordinal);
-
-    private static string Intact(string text) => text.Replace(Replacement, "", StringComparison.Ordinal);
 
     private static string Decode(ReadOnlySpan<byte> bytes)
     {

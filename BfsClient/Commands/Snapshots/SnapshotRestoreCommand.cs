@@ -51,7 +51,7 @@ internal static class SnapshotRestoreCommand
             {
                 throw UsageError.Of("--cancel has no dry run; \"bfs snapshot list\" shows the running restore");
             }
-            string? typed = parsed.GetValue(path) is { } word ? HomePath.Expand(RawPath.OfArgument(word)) : null;
+            string? typed = parsed.GetValue(path) is { } word ? HomePath.Expand(word) : null;
             using DriveConnection drive = options.Connect(parsed, typed);
             if (parsed.GetValue(name) is { } source)
             {

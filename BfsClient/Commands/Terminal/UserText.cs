@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Commands.Snapshots;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Terminal;
@@ -33,11 +34,12 @@ internal static class UserText
     private static string Escape(string text, bool keepLines)
     {
         var shown = new StringBuilder(text.Length);
-        foreach (char c in text)
+        foreach ((int i, char c) in text.Index())
         {
-            if (IsControl(c) && !(keepLines && c == '\n'))
+            bool isRawByte = char.IsLowSurrogate(c) && !(i > 0 && char.IsHighSurrogate(text[i - 1]));
+            if (isRawByte || (IsControl(c) && !(keepLines && c == '\n')))
             {
-                shown.Append(PrintableName.Of(Encoding.UTF8.GetBytes([c])));
+                shown.Append(PrintableName.Of(RawPath.Encode(c.ToString())));
             }
             else
             {

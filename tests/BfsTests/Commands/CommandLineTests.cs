@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using BfsClient.Commands;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
+using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 
 namespace BfsTests.Commands;
@@ -67,6 +68,29 @@ public sealed partial class CommandLineTests : IDisposable
         (int exitCode, _, string error) = Run(line.Split(' '));
         Assert.Equal(2, exitCode);
         Assert.Contains(message, error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Arguments_that_differ_only_in_bytes_that_are_not_UTF8_stay_different()
+    {
+        string[] words = RawPath.LastWords([.. "dotnet\0bfs.dll\0"u8, 0xe0, 0, 0, 0xe1, 0, .. "\uFFFD\0"u8], count: 4);
+        Assert.Equal([[0xe0], [], [0xe1], [0xef, 0xbf, 0xbd]], words.Select(RawPath.Encode));
+    }
+
+    [Theory]
+    [InlineData("--cluster", "cluster init --cluster RAW")]
+    [InlineData("--cluster", "snapshot list --cluster RAW")]
+    [InlineData("--subdir", "client invite --subdir RAW")]
+    [InlineData("--output", "rescue /nowhere --output RAW")]
+    [InlineData("DIR", "fsck RAW")]
+    [InlineData("MOUNTPOINT", "mount RAW")]
+    [InlineData("NAME", "snapshot create RAW")]
+    public void A_word_that_is_not_UTF8_is_refused_unless_it_is_a_path_on_a_drive(string name, string line)
+    {
+        (int exitCode, _, string error) = Run(line.Replace("RAW", _temp.File("caf\uDCE9")).Split(' '));
+        Assert.Equal(2, exitCode);
+        Assert.StartsWith($@"bfs: {name} '{_temp.Path}/caf\351' is not UTF-8", error, StringComparison.Ordinal);
+        Assert.Empty(Directory.GetFileSystemEntries(_temp.Path));
     }
 
     [Fact]

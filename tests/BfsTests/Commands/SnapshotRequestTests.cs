@@ -216,7 +216,7 @@ public sealed class SnapshotRequestTests : IDisposable
             w.Name(name);
             w.U16(0);
         });
-        string typed = RawPath.Recover("caf\uFFFD", [.. "bfs\0restore\0"u8, .. name, 0]);
+        string typed = RawPath.LastWords([.. "bfs\0restore\0"u8, .. name, 0], count: 1)[0];
 
         SnapshotList list = Snapshots.AwaitRestore(Snapshots.BeginRestore(taken, typed), CancellationToken.None);
 
