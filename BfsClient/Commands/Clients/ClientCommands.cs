@@ -33,7 +33,7 @@ internal static class ClientCommands
             .WithExamples("""
             bfs client add
             bfs client add --name laptop --uid 1000 --public-key bfs-key-...
-            bfs client add --name laptop --uid anna --gid anna --gid users --dry-run
+            bfs client add --name laptop --uid anna --gid users --dry-run
             """);
         command.SetAction(parsed =>
         {

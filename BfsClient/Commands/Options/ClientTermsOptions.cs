@@ -15,15 +15,15 @@ internal sealed class ClientTermsOptions : IOptionGroup
 
     private readonly Option<string[]> _users = new("--uid")
     {
-        Description = "A user that it may act as, by number or local name; may be given several times (default: any)",
-        HelpName = "USER",
+        Description = "A user that it may act as, by number or local name; may be given several times (default: any). "
+            + "GROUP is the user's own (default: a named user's primary group, or the group with the user's number)",
+        HelpName = "USER[:GROUP]",
         AllowMultipleArgumentsPerToken = true,
     };
 
     private readonly Option<string[]> _groups = new("--gid")
     {
-        Description = "With --uid, a group that its users may be in; may be given several times (default: a named "
-            + "user's primary group, or the group with the user's number)",
+        Description = "With --uid, a group that its users may be in besides their own; may be given several times",
         HelpName = "GROUP",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -52,12 +52,12 @@ internal sealed class ClientTermsOptions : IOptionGroup
     /// <returns>Makes a draft without a key for a client's place; for null, one for any place.</returns>
     public Func<ClientInfo?, MemberChange> In(ParseResult parsed)
     {
-        (uint Uid, uint Gid)[] users = [.. (parsed.GetValue(_users) ?? []).Select(u => Accounts.User("--uid", u))];
+        (uint Uid, uint Gid)[] users = [.. (parsed.GetValue(_users) ?? []).Select(u => Accounts.Owner("--uid", u))];
         uint[] groups = [.. (parsed.GetValue(_groups) ?? []).Select(group => Accounts.Group("--gid", group))];
         // No groups stand for those with the users' numbers.
-        if (groups.Length == 0 && Array.Exists(users, user => user.Gid != user.Uid))
+        if (groups.Length > 0 || Array.Exists(users, user => user.Gid != user.Uid))
         {
-            groups = [.. users.Select(user => user.Gid).Distinct()];
+            groups = [.. users.Select(user => user.Gid).Union(groups)];
         }
         (string subdirectory, int silence) = (Subdirectory(parsed), SilenceSeconds(parsed));
         string? name = parsed.GetValue(_name)?.Trim() is { Length: > 0 } given ? given : null;

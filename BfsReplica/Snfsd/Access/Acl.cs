@@ -148,6 +148,13 @@ internal readonly ref struct Acl(ReadOnlySpan<byte> value)
         }
     }
 
+    /// <summary>Takes all but these permissions from the file's group. Named users and groups keep theirs.</summary>
+    public static void RestrictOwningGroup(Span<byte> value, uint permissions)
+    {
+        int at = new Acl(value).Find(OwningGroup);
+        BinaryPrimitives.WriteUInt16LittleEndian(value[(at + 2)..], (ushort)(PermissionsAt(value, at) & permissions));
+    }
+
     private int Find(int tag, uint? id = null)
     {
         for (int at = HeadBytes; at < _value.Length; at += EntryBytes)

@@ -86,11 +86,19 @@ internal ref struct Caller
 
     /// <summary>
     /// The group of new files outside setgid directories. Refusing a primary group that the client may not use would
-    /// leave such users unable to create files.
+    /// leave such users unable to create files. The group with the user's number is kept, and gives no access.
     /// </summary>
-    public readonly uint GroupOfNew => MayUseGroup(Gid) ? Gid : SubstituteGroup;
+    public readonly uint GroupOfNew =>
+        MayUseGroup(Gid) || (Gid == Uid && Volume.Has(Feature.SafeSubstituteGroups)) ? Gid : SubstituteGroup;
 
     private readonly uint SubstituteGroup => MayUseGroup(Uid) ? Uid : LimitedClient!.AllowedGids[0];
+
+    /// <summary>
+    /// Whether the group of a new file must get no more than others: its mode was meant for the primary group, and the
+    /// file has a substitute.
+    /// </summary>
+    public readonly bool RestrictsGroupOfNew(in Inode directory) =>
+        (directory.Mode & ModeBits.SetGid) == 0 && GroupOfNew != Gid && Volume.Has(Feature.SafeSubstituteGroups);
 
     public readonly bool Has(Rule rule) => rule.IsIn(Rules);
 

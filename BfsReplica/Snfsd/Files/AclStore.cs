@@ -85,7 +85,12 @@ internal sealed class AclStore(Volume volume, XattrStore xattrs, SpaceCheck spac
         {
             Store(number, Acl.DefaultName, value, caller);
         }
-        uint granted = new Acl(value).Mode & (mode | (mode >> ModeBits.WithheldShift));
+        uint requested = mode | (mode >> ModeBits.WithheldShift);
+        if (caller.RestrictsGroupOfNew(directory))
+        {
+            Acl.RestrictOwningGroup(value, new Acl(value).Mode & requested & 7);
+        }
+        uint granted = new Acl(value).Mode & requested;
         Acl.SetMode(value, granted);
         uint setIds = inode.Mode & ~PermissionBits;
         Store(number, Acl.AccessName, value, caller);

@@ -35,6 +35,11 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
         {
             inode.Gid = caller.GroupOfNew;
         }
+        if (caller.RestrictsGroupOfNew(directory))
+        {
+            uint deniedToOthers = ~inode.Mode & 7;
+            inode.Mode &= ~(deniedToOthers << 3);
+        }
         inode.Nlink = 1;
         inode.Uid = caller.Uid;
         inode.Flags = InodeFlags.Inline;

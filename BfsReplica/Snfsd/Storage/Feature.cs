@@ -144,6 +144,9 @@ internal enum Feature
     /// <summary>A write may require a least size of its file; see <c>WriteFlags</c>.</summary>
     OrderedWrites = 10,
 
+    /// <summary>A limited client's new file is not opened to a group that its process did not ask for.</summary>
+    SafeSubstituteGroups = 10,
+
     /// <summary>The replicas count each client's changes; see <see cref="ChangeCounts"/>.</summary>
     CountedChanges = 10,
 

@@ -115,7 +115,9 @@ public sealed partial class CommandLineTests : IDisposable
         }
 
         Assert.Equal($"{Id("-u")},7:{Id("-g")},7", Terms("--uid games 7"));
-        Assert.Equal($"{Id("-u")}:0,9", Terms("--uid games --gid root 9"));
+        Assert.Equal($"{Id("-u")}:{Id("-g")},0,9", Terms("--uid games --gid root 9"));
+        Assert.Equal("5:5,9", Terms("--uid 5 --gid 9 5"));
+        Assert.Equal("5:100,9", Terms("--uid 5:100 --gid 9"));
         Assert.Equal("5,7:", Terms("--uid 5 7"));
         Assert.Equal([(Id("-u"), Id("-g")), (Id("-u"), 0u), (5u, 5u), (5u, 9u)],
             new[] { "games", "games:root", "5", "5:9" }.Select(text => Accounts.Owner("--owner", text)));

@@ -87,6 +87,49 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Theory]
+    [InlineData(10, 1000, 1000, 0x1fc)]
+    [InlineData(10, Staff, Staff, 0x1fc)]
+    [InlineData(10, 60, Staff, 0x1e4)]
+    [InlineData(9, 1000, Staff, 0x1fc)]
+    [InlineData(9, 60, Staff, 0x1fc)]
+    public void A_new_file_is_not_opened_to_a_substitute_group(int version, uint primary, uint gid, uint mode)
+    {
+        const uint requested = 0x1fc;
+        FileHandle passing = OfStaff(_volume.NewDirectory(Root, "passing"), ModeBits.SetGid | Open);
+        _volume.Version = version;
+        _volume.AsLimited(Staff).Gid = primary;
+        (uint, uint) Rights(FileHandle file)
+        {
+            var attributes = _volume.GetAttr(file).Attributes();
+            return (attributes.Gid, attributes.Mode & Open);
+        }
+
+        Assert.Equal((gid, mode), Rights(_volume.NewFile(Root, "file", requested)));
+        Assert.Equal((gid, mode), Rights(_volume.NewDirectory(Root, "directory", requested)));
+        Assert.Equal((Staff, requested), Rights(_volume.NewFile(passing, "shared", requested)));
+    }
+
+    [Theory]
+    [InlineData(10, Errno.EACCES)]
+    [InlineData(9, Errno.Ok)]
+    public void A_default_ACL_opens_a_new_file_to_named_users_but_not_to_a_substitute_group(int version, Errno ofGroup)
+    {
+        const int owningGroupRights = 4 + (2 * 8) + 2;
+        byte[] acl = TestVolume.Acl((2, 1002, 6), others: 1);
+        acl[owningGroupRights] = 7;
+        FileHandle directory = _volume.NewDirectory(Root, "directory", Open);
+        _volume.SetExtended(directory, "system.posix_acl_default", acl);
+        _volume.Version = version;
+        _volume.AsLimited(Staff).Gid = 60;
+        FileHandle file = _volume.NewFile(directory, "file", 0x1b6);
+
+        (_volume.AsRoot().Uid, _volume.Gid) = (1001, Staff);
+        Assert.Equal(ofGroup, _volume.Read(file, 0, 1).Status);
+        _volume.Uid = 1002;
+        Assert.Equal(Errno.Ok, _volume.Read(file, 0, 1).Status);
+    }
+
+    [Theory]
     [InlineData(8, Errno.Ok)]
     [InlineData(7, Errno.EACCES)]
     public void An_ACL_with_an_empty_mask_leaves_the_decision_to_the_mode(int version, Errno status)
