@@ -1,5 +1,5 @@
 using BfsClient.Commands;
-using BfsClient.Commands.Snapshots;
+using BfsClient.Commands.Terminal;
 
 if (OperatingSystem.IsWindows())
 {

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using BfsClient.Commands.Snapshots;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using BfsClient.Commands.Machine;
-using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands.Options;

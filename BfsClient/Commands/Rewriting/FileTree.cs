@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.Commands.Snapshots;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Commands.Terminal;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Snapshots;

@@ -1,5 +1,4 @@
 using System.Text;
-using BfsClient.Commands.Snapshots;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Terminal;

@@ -4,7 +4,6 @@ using System.Text.RegularExpressions;
 using BfsClient.Commands;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
-using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 
 namespace BfsTests.Commands;

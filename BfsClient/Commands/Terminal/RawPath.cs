@@ -4,7 +4,7 @@ using System.Text.Unicode;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Commands.Snapshots;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>
 /// Paths that are not UTF-8. The runtime replaces such bytes in arguments, so they are read again from the kernel. In a
