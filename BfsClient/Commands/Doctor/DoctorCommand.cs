@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using BfsClient.Commands.Joining;
-using BfsClient.Commands.Members;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;

@@ -1,4 +1,5 @@
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Processes;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;

@@ -1,4 +1,5 @@
 using BfsClient.Commands.Machine;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Processes;
 using BfsClient.Commands.Settings;
 using BfsClient.Commands.Terminal;

@@ -1,3 +1,4 @@
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Settings;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;

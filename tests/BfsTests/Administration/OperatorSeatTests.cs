@@ -1,4 +1,5 @@
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using static BfsTests.Chain.TestChain;

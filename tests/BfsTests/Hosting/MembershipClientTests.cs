@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Crypto;

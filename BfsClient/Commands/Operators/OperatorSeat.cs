@@ -2,7 +2,7 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Commands.Members;
+namespace BfsClient.Commands.Operators;
 
 /// <summary>
 /// The place among the administrators that goes with a replica's machine. "bfs cluster create --signatures" gives each
