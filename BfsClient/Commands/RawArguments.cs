@@ -1,9 +1,10 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using BfsClient.Commands.Machine;
+using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 
-namespace BfsClient.Commands.Options;
+namespace BfsClient.Commands;
 
 /// <summary>
 /// A path on a drive may have any bytes, and reaches the kernel as a <see cref="RawPath"/>. Every other word must be
