@@ -43,6 +43,13 @@ found() {
   grep -v bfs-invitation- said
 }
 
+# decide COMMAND...: changes the old cluster from a, with b's signature if that is needed.
+decide() {
+  local proposal
+  on a old "$@" >said
+  if proposal=$(grep -o 'bfs-proposal-[a-z0-9]*' said); then on b old sign "$proposal" --force </dev/null >/dev/null; fi
+}
+
 describe() {
   local frozen=%i
   # Mounts of earlier releases derive other inode numbers for the files in .snapshots.
@@ -55,7 +62,7 @@ describe() {
 }
 
 fill() {
-  on a old client invite --name laptop >said
+  decide client invite --name laptop
   on laptop old join "$(invitation)" >/dev/null
   on laptop old mount "$PWD/drive" >/dev/null
   cp -r "$BFS_ROOT/docs" drive/
@@ -64,8 +71,8 @@ fill() {
   on laptop old quota set "$PWD/drive/docs" --space 100M >/dev/null
   on laptop old quota set "$PWD/drive" --user 1000 --files 50 >/dev/null
   # Earlier releases need a client's key for the schedule.
-  on a old client add --name office >/dev/null
-  on a old snapshot schedule --weekly 2 --keep-at-least 1d --force >/dev/null
+  decide client add --name office
+  decide snapshot schedule --weekly 2 --keep-at-least 1d --force
   on laptop old snapshot create first >/dev/null
   rm -r drive/docs/operate
   head -c 3M /dev/urandom | dd of=drive/large conv=notrunc status=none
@@ -77,7 +84,7 @@ fill() {
 planned_stop() {
   local host
   on laptop old unmount "$PWD/drive" >/dev/null
-  [ "$earlier" != "$BFS_DLL" ] || on a old cluster seal
+  [ "$earlier" != "$BFS_DLL" ] || decide cluster seal
   on a old status --wait 60 >/dev/null
   for host; do on "$host" old cluster stop --force >/dev/null; done
 }

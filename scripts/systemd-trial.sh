@@ -65,6 +65,8 @@ doc() {
     printf '%s\n' "$command" >>"$scratch/done"
     command=$(sed -E 's/\bN\b/2/; s|\bDIR\b|/mnt/bfs|; s/\bCOMMAND\b/mount/; s/\bSHELL\b/bash/' <<<"$command")
     command=${command//bfs-invitation-.../'~you/printed'}
+    command=${command//bfs-proposal-.../'$(grep -o "bfs-proposal-[a-z0-9]*" ~you/printed)'}
+    command=${command//NAME=KEY.../'$(cat ~you/[abcd].administrator)'}
     command=${command//'--hosts ...'/--hosts a.example,b.example,c.example,d.example}
     command=${command//KEY,KEY,KEY,KEY/'$(cat ~you/[abcd].key)'}
     command=${command//KEY/'$(cat ~you/e.key)'}
@@ -161,6 +163,9 @@ part_one() {
   check 'bfs cluster administrator'
 }
 
+# sign [SCRIPT]: the second signature for the proposal in "printed".
+sign() { machine=b doc 'bfs sign bfs-proposal-...' "$@"; }
+
 part_several() {
   local name i=0
   user=root check 'scripts/netns.sh switch'
@@ -179,13 +184,17 @@ part_several() {
   check 'for pid in $(cat ~/founders); do tail --pid $pid -f /dev/null; done'
   machine=b doc 'bfs cluster fingerprint'
   machine=a doc 'bfs client invite --uid 1000' '{} --uid $(id -u) >~you/printed'
+  sign
   machine=b doc 'bfs join bfs-invitation-...'
   machine=b doc 'bfs mount ~/bfs' '{}; echo kept > ~/bfs/file'
-  machine=a doc 'bfs client invite --name laptop *'
+  machine=a doc 'bfs client invite --name laptop *' "$printed"
+  sign
   machine=a doc 'bfs invitation list'
   said laptop
-  machine=a doc 'bfs invitation withdraw *'
+  machine=a doc 'bfs invitation withdraw *' "$printed"
+  sign
   machine=a doc 'bfs replica invite 3 *' "$printed"
+  sign
   machine=e doc 'bfs join bfs-invitation-...'
   machine=e doc 'bfs status --wait 600'
   machine=c doc 'bfs replica listen 2 0.0.0.0'
@@ -194,11 +203,17 @@ part_several() {
   remove_several
 
   for name in a b c d e; do machine=$name doc 'bfs key' "{} >~you/$name.key"; done
+  i=0
+  for name in a b c d; do
+    machine=$name check "bfs administrator key --name operator-$((i++)) >~you/$name.administrator"
+  done
   machine=a doc 'bfs cluster create * --public-keys *'
   for name in b c d; do machine=$name doc 'bfs join cluster.json' 'cp ~you/a/.bfs/cluster.json ~; cd; {}'; done
   machine=a doc 'bfs client add --public-key *' "$printed"
+  sign '{} >~you/signed; mv ~you/signed ~you/printed'
   machine=e doc 'bfs join bfs-invitation-...' '{}; bfs key >~you/e.key'
   machine=a doc 'bfs replica replace 3 * --public-key *' "$printed"
+  sign '{} >~you/signed; mv ~you/signed ~you/printed'
   machine=e doc 'bfs join bfs-invitation-...' '{}; bfs status --wait 600'
   machine=e doc 'bfs mount ~/bfs' '{}; echo kept > ~/bfs/file; bfs unmount ~/bfs'
   remove_several

@@ -55,7 +55,8 @@ internal static class CommandTree
             bfs cluster create --hosts a.example,b.example,c.example,d.example  # on a
             bfs join bfs-invitation-...    # on b, c and d: the line that create prints
             bfs client invite --uid 1000   # on a
-            bfs join bfs-invitation-...    # on the laptop: the line that invite prints
+            bfs sign bfs-proposal-...      # on b, c or d: the first line that invite prints
+            bfs join bfs-invitation-...    # on the laptop: the second
             mkdir -p ~/bfs                 # on the laptop
             bfs mount ~/bfs                # on the laptop
             """);

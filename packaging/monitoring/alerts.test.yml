@@ -515,6 +515,22 @@ tests:
               remedy: Revoke clients that are gone (bfs client list), or unmount idle ones (bfs sessions).
       - {alertname: BfsClientLimitNear, eval_time: 16m}
 
+  - name: BfsTooFewSignatures
+    interval: 1m
+    input_series:
+      - series: 'bfs_health_check{check="signatures",job="bfs",instance="a"}'
+        values: 0 0 1x12 0x2
+    alert_rule_test:
+      - {alertname: BfsTooFewSignatures, eval_time: 11m}
+      - alertname: BfsTooFewSignatures
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bfs, instance: a, check: signatures}
+            exp_annotations:
+              summary: An intruder on a replica's machine could admit a client and change every file.
+              remedy: Run bfs status --check, which prints the command that requires more signatures.
+      - {alertname: BfsTooFewSignatures, eval_time: 16m}
+
   - name: BfsMountDead
     interval: 1m
     input_series:

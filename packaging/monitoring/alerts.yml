@@ -227,6 +227,14 @@ groups:
           summary: Few further clients can join or mount.
           remedy: Revoke clients that are gone (bfs client list), or unmount idle ones (bfs sessions).
 
+      - alert: BfsTooFewSignatures
+        expr: bfs_health_check{check="signatures"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: An intruder on a replica's machine could admit a client and change every file.
+          remedy: Run bfs status --check, which prints the command that requires more signatures.
+
       - alert: BfsMountDead
         expr: bfs_mount_up == 0 and on (job, instance) bfs_health_check{check="mounts"} > 0
         for: 1m

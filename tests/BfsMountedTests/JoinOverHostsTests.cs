@@ -31,6 +31,8 @@ public sealed class JoinOverHostsTests : IDisposable
 
         for host in a b c d laptop; do nsenter --net=$host.net nft delete table ip loss; done
         bfs_on a client invite --uid 1000
+        grep 'still to sign: operator-1 (on b.example)' a.out
+        bfs_on b sign "$(grep -o 'bfs-proposal-[a-z0-9]*' a.out)" </dev/null
         bfs_on laptop join "$(invitation)"
         mkdir drive
         chmod a+x .

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Security.Cryptography;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
@@ -50,8 +51,9 @@ internal sealed class CreateCommand
 
     private readonly Option<int?> _signatures = new("--signatures")
     {
-        Description = "Each host's operator is an administrator, and so many must sign a change (default: you are the "
-            + "only administrator)",
+        Description = "Each host's operator is an administrator, and so many must sign a change (default: f+1 if "
+            + "this machine is one of several hosts; otherwise, and with --tolerate crashes, you are the only "
+            + "administrator)",
         HelpName = "K",
     };
 
@@ -64,7 +66,8 @@ internal sealed class CreateCommand
 
     private readonly Option<string[]> _administrators = new("--administrators")
     {
-        Description = "With --public-keys: what \"bfs administrator key\" prints for each administrator",
+        Description = "With --public-keys: what \"bfs administrator key\" prints for each administrator (default: "
+            + "you, unless this machine is a host)",
         HelpName = "NAME=KEY",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -72,6 +75,13 @@ internal sealed class CreateCommand
     private CreateCommand() => _from = new FromOptions(_plan);
 
     public static Command Create() => new CreateCommand().Build();
+
+    /// <summary>By default, a creator that is a host shares the administration with the other hosts.</summary>
+    public static FoundingInvitation WithSigners(FoundingInvitation terms, int ownReplicas)
+    {
+        int needed = SignatureRule.Needed(terms.Outline(), ownReplicas);
+        return terms.Signatures == 0 && ownReplicas > 0 && needed > 1 ? terms with { Signatures = needed } : terms;
+    }
 
     private Command Build()
     {
@@ -104,6 +114,7 @@ internal sealed class CreateCommand
             else
             {
                 RequireInvitable(terms, parsed);
+                terms = WithSigners(terms, OwnReplicas(terms, parsed).Length);
                 Invite(directory, terms = Complete(), parsed);
             }
             if (terms.Plan.Origin is not null)
@@ -136,13 +147,9 @@ internal sealed class CreateCommand
         {
             throw UsageError.Of("--administrators needs --public-keys; with an invitation, use --signatures alone");
         }
-        int machines = invitation.Plan.Hosts.Distinct(StringComparer.OrdinalIgnoreCase).Count();
-        if (invitation.Signatures > invitation.Plan.Replicas
-            || (invitation.Signatures > 0 && machines > Administrators.MaxCount))
+        if (invitation.Signatures > Math.Min(invitation.Plan.Replicas, Administrators.MaxCount))
         {
-            throw UsageError.Of("--signatures is at most the number of hosts, and works for up to "
-                + $"{Administrators.MaxCount} of them; for more, name the administrators later (bfs administrator "
-                + "set)");
+            throw UsageError.Of($"--signatures is at most the number of hosts, and at most {Administrators.MaxCount}");
         }
     }
 

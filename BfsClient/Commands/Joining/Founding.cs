@@ -1,5 +1,6 @@
 using System.Net;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -44,6 +45,11 @@ internal sealed class Founding(ClusterDirectory directory, FoundingInvitation in
                 : $"you are the administrator {cluster.Administrators.Keys[index].Name}")
                 + $", with the key {directory.AdministratorKey}\nadmit a machine that mounts the drive with: bfs "
                 + $"client invite{_installation.ClusterOption}");
+            if (cluster.Administrators.Threshold is > 1 and var signatures)
+            {
+                Output.Say($"that, like every change, needs {signatures} operators: the command prints a \"bfs sign\" "
+                    + "line to run on another host");
+            }
         }
     }
 
@@ -143,6 +149,11 @@ internal sealed class Founding(ClusterDirectory directory, FoundingInvitation in
         {
             say("it continues an earlier cluster's drive, as its creator's machine has it, and begins with "
                 + $"{invitation.Plan.KeptClients.Count} clients");
+        }
+        if (invitation.Signatures > 0 && SignatureRule.Needed(outline) is var needed && invitation.Signatures < needed)
+        {
+            say($"warning: with fewer than {needed} signatures, an intruder on {invitation.Signatures} of the hosts "
+                + "can admit a client and change every file");
         }
         FaultModelText.SayCaveat(outline, say);
         DataText.SayCaveat(outline, say);

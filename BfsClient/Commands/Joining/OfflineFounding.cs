@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -24,10 +25,14 @@ internal sealed partial class OfflineFounding(ClusterDirectory directory, Foundi
             throw UsageError.Of(
                 $"--public-keys needs {terms.Plan.Replicas} different keys, one from \"bfs key\" on each host");
         }
-        Administrators? given = Named(named);
+        var join = new OfflineJoin(directory);
+        Administrators? given = named.Count > 0 ? Named(named) : null;
+        if (given is null)
+        {
+            RequireThatCreatorMayRule(isHost: Array.Exists(keys, join.HasKey));
+        }
         FoundingInvitation final = complete?.Invoke() ?? terms;
         ClusterConfig cluster = final.Cluster(keys, given ?? Creator());
-        var join = new OfflineJoin(directory);
         bool isHost = join.PrincipalIn(cluster) is not null;
         if (isHost)
         {
@@ -52,18 +57,26 @@ internal sealed partial class OfflineFounding(ClusterDirectory directory, Foundi
         return Administrators.Single(PendingJoin.KeyAt(directory.AdministratorKey));
     }
 
-    private Administrators? Named(IReadOnlyList<Administrator> named)
+    /// <summary>The hosts' keys are no administrators' keys, so there is no safe default for a host.</summary>
+    private void RequireThatCreatorMayRule(bool isHost)
     {
-        if (named.Count == 0 ? terms.Signatures > 0 : named.Count > 1 && terms.Signatures == 0)
+        if (terms.Signatures > 1)
         {
-            throw UsageError.Of("with --public-keys, --administrators names the administrators and --signatures says "
-                + "how many of them must sign: give both, or neither");
+            throw UsageError.Of("with --public-keys, --signatures needs --administrators, which names those who sign");
         }
-        if (named.Count == 0)
+        if (terms.Signatures == 0 && isHost && SignatureRule.Needed(terms.Outline()) > 1)
         {
-            return null;
+            throw UsageError.Of("this machine is a host, so as the only administrator it could admit a client and "
+                + "change every file. Run \"bfs administrator key --name operator-N\" on the machine of each replica "
+                + "N, and add what they print: --administrators operator-0=KEY operator-1=KEY ... Or run this on a "
+                + "machine without a replica, or accept the risk with --signatures 1");
         }
-        var administrators = new Administrators(named, Math.Max(1, terms.Signatures));
+    }
+
+    private Administrators Named(IReadOnlyList<Administrator> named)
+    {
+        int usual = Math.Min(SignatureRule.Needed(terms.Outline()), named.Count);
+        var administrators = new Administrators(named, terms.Signatures > 0 ? terms.Signatures : usual);
         return administrators.FirstProblem() is { } problem ? throw UsageError.Of(problem) : administrators;
     }
 

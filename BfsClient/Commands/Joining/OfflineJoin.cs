@@ -20,6 +20,9 @@ internal sealed class OfflineJoin(ClusterDirectory directory)
         return PendingJoin.KeyAt(_pending.MemberKey);
     }
 
+    /// <summary>Whether this is the key that <see cref="MakeKey"/> has made.</summary>
+    public bool HasKey(byte[] publicKey) => PendingKeys.Holds(_pending.MemberKey, publicKey);
+
     /// <summary>The member that this machine's unused key is; null if there is none.</summary>
     public int? PrincipalIn(ClusterConfig members) =>
         PendingKeys.TryReadPublic(_pending.MemberKey) is { } key ? Membership.PrincipalOf(members, key) : null;

@@ -22,6 +22,8 @@ internal static class ChangeReport
             ChangeKind.Member => OfClient(directory, members, change),
             ChangeKind.Address => MoveReport.Of(members.Replicas[change.Principal]),
             ChangeKind.Administrators => $"the administrators are now {ChangeText.Describe(members.Administrators)}",
+            ChangeKind.Invitation => $"change {change.Number} is in force: {ChangeText.Summary(before, change)}\n"
+                + "the \"bfs join\" line that was printed with the proposal works now",
             _ => $"change {change.Number} is in force: {ChangeText.Summary(before, change)}",
         });
         if (change.IsOfReplica)

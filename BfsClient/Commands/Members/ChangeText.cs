@@ -1,3 +1,4 @@
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
@@ -60,10 +61,15 @@ internal static class ChangeText
     {
         Signers signers = change.SignersIn(members);
         Administrator[] signed = [.. signers.WhoSigned(change)];
+        IEnumerable<Administrator> others = signers.Keys.ExceptBy(signed.Select(a => a.Name), a => a.Name);
         return $"signed by {(signed.Length == 0 ? "nobody" : Names(signed, ", "))}: {signed.Length} of "
-            + $"{signers.Needed} signatures" + (signed.Length >= signers.Needed ? ""
-                : $"; still to sign: {Names(signers.Keys.ExceptBy(signed.Select(a => a.Name), a => a.Name), " or ")}");
+            + $"{signers.Needed} signatures"
+            + (signed.Length >= signers.Needed ? "" : $"; still to sign: {AnyOf(members, others)}");
     }
+
+    /// <summary>"anna or operator-1 (on b.example)".</summary>
+    public static string AnyOf(ClusterConfig members, IEnumerable<Administrator> keys) => UserText.Of(string.Join(
+        " or ", keys.Select(a => OperatorSeat.HostOf(members, a) is { } host ? $"{a.Name} (on {host})" : a.Name)));
 
     public static string Describe(Administrators set) =>
         $"{Names(set.Keys, ", ")} ({set.Threshold} must sign a change)";

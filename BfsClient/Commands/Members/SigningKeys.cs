@@ -40,7 +40,7 @@ internal sealed class SigningKeys : IDisposable
                 $"{directory.AdministratorKey} is a retired key of {UserText.Of(name)}, and signs nothing any more",
             _ => $"{directory.AdministratorKey} is not the key of an administrator of this cluster",
         }
-        + $". Run the command where the key of {ChangeText.Names(members.Administrators.Keys, " or ")} is (bfs "
+        + $". Run the command where the key of {ChangeText.AnyOf(members, members.Administrators.Keys)} is (bfs "
         + "administrator list). If the keys are lost, see: bfs administrator set --help";
 
     /// <exception cref="CommandException">There is none.</exception>

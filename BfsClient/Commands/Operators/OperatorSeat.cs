@@ -5,8 +5,8 @@ using BfsCore.Hosting.Joining;
 namespace BfsClient.Commands.Operators;
 
 /// <summary>
-/// The place among the administrators that goes with a replica's machine. "bfs cluster create --signatures" gives each
-/// machine one, named after its first replica, and keeps its key there. So that key retires with the machine.
+/// The place among the administrators that goes with a replica's machine. "bfs cluster create" gives each machine
+/// one, named after its first replica, and keeps its key there. So that key retires with the machine.
 /// </summary>
 internal sealed class OperatorSeat(ClusterConfig members, int replica)
 {
@@ -38,6 +38,11 @@ internal sealed class OperatorSeat(ClusterConfig members, int replica)
     public static IEnumerable<OperatorSeat> Stale(ClusterConfig members) =>
         members.Replicas.Select(r => new OperatorSeat(members, r.Id.Value)).Where(seat => seat.IsStale)
             .DistinctBy(seat => seat.Name);
+
+    /// <summary>The machine that has an administrator's key; null unless that is a present replica's seat.</summary>
+    public static string? HostOf(ClusterConfig members, Administrator holder) =>
+        members.Replicas.FirstOrDefault(r => FoundingInvitation.OperatorName(r.Id.Value) == holder.Name) is { } replica
+            && !new OperatorSeat(members, replica.Id.Value).IsStale ? replica.Host : null;
 
     /// <summary>A draft with the retirement that goes with it, in the order in which they must take effect.</summary>
     public static MemberChange[] WithRetirement(ClusterConfig members, MemberChange draft)

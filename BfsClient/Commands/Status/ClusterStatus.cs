@@ -44,6 +44,9 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>The replicas that, while this status was taken, a correct one knew to restart for a recovery.</summary>
     public IReadOnlyList<int> Restarting { get; init; } = [];
 
+    /// <summary>The one whose key is on this machine beside a replica's, while too few must sign a change.</summary>
+    public Administrator? LocalAdministrator { get; init; }
+
     /// <summary>This machine's; null if their relays cannot be examined.</summary>
     public IReadOnlyList<LocalMount>? Mounts { get; init; } = [];
 
@@ -59,6 +62,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         AvailabilityChecks.Quorum(this), AvailabilityChecks.Execution(this), ReplicaChecks.Replicas(this),
         AvailabilityChecks.Tolerance(this), ReplicaChecks.Misbehavior(this), SpaceChecks.Space(this),
         SpaceChecks.Inodes(this), SpaceChecks.Disks(this), ReplicaChecks.Clocks(this), ReplicaChecks.Recovery(this),
+        SignatureCheck.Of(Config, LocalAdministrator),
         ReplicaChecks.Versions(this), ScrubCheck.Of(this), RedundancyCheck.Of(this), RebuildCheck.Of(this),
         DriveChecks.Snapshots(Drive), DriveChecks.Quotas(Drive), ClientChecks.Clients(this),
         ClientChecks.Mounts(Mounts, Unsent), DriveChecks.Seal(Drive),

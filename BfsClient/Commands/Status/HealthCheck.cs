@@ -33,6 +33,7 @@ internal static class CheckNames
     public const string Replicas = "replicas";
     public const string Tolerance = "tolerance";
     public const string Misbehavior = "misbehavior";
+    public const string Signatures = "signatures";
     public const string Space = "space";
     public const string Inodes = "inodes";
     public const string Disks = "disks";
@@ -51,7 +52,7 @@ internal static class CheckNames
     /// <summary>In the order of <see cref="ClusterStatus.Checks"/>.</summary>
     public static IReadOnlyList<string> All { get; } =
     [
-        Quorum, Execution, Replicas, Tolerance, Misbehavior, Space, Inodes, Disks, Clocks, Recovery, Versions,
-        Scrubbing, Redundancy, Rebuilds, Snapshots, Quotas, Clients, Mounts, Seal,
+        Quorum, Execution, Replicas, Tolerance, Misbehavior, Space, Inodes, Disks, Clocks, Recovery, Signatures,
+        Versions, Scrubbing, Redundancy, Rebuilds, Snapshots, Quotas, Clients, Mounts, Seal,
     ];
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Operators;
 using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Hosting;
@@ -62,6 +63,7 @@ internal static class StatusSample
             Reports = [.. samples.Select(s => s.Report)],
             Figures = [.. samples.Select(s => s.Figures)],
             Monitors = monitors,
+            LocalAdministrator = SignatureRule.BesideReplica(directory, config),
             Mounts = LocalMount.All(directory, config),
             Unsent = ChangeFile.Owners(directory),
             Conflicts = ConflictList.Recent(directory, DateTimeOffset.UtcNow),

@@ -49,7 +49,7 @@ internal sealed record FoundingInvitation : Invitation
     public ClusterConfig Cluster(IReadOnlyList<FounderCard> cards) => Cluster([.. cards.Select(c => c.ReplicaKey)],
         Signatures == 0 ? Administrators.Single(Administrator) : new Administrators(
             // A machine with several replicas has one operator.
-            [.. cards.DistinctBy(card => Convert.ToHexString(card.AdministratorKey))
+            [.. cards.DistinctBy(card => Convert.ToHexString(card.AdministratorKey)).Take(Administrators.MaxCount)
                 .Select(card => new Administrator(OperatorName(card.Replica.Value), card.AdministratorKey))],
             Signatures));
 
