@@ -26,6 +26,10 @@ internal sealed class OperatorSeat(ClusterConfig members, int replica)
         && members.After(members.Changes.Where(change => change.Number < replacement.Number)).Administrators
             .IndexOf(holder.PublicKey.Span) >= 0;
 
+    /// <summary>It had a holder, from the founding or from a later change, and has none now.</summary>
+    public bool IsVacated => Find(Present, Name) is null && members.Changes.Select(change => change.Administrators)
+        .Prepend(members.Founding.Administrators).Any(set => Find(set, Name) is not null);
+
     public string Warning => $"the key of {Name} is that of a replaced machine, and still signs changes";
 
     /// <summary>The commands that give the seat to the replica's present machine.</summary>
@@ -63,7 +67,7 @@ internal sealed class OperatorSeat(ClusterConfig members, int replica)
         {
             Output.Warn($"warning: {Warning}: {HandOver}");
         }
-        else if (Find(members.Founding.Administrators, Name) is not null && Find(Present, Name) is null)
+        else if (IsVacated)
         {
             Output.Say($"the key of {Name} is retired; {HandOver}");
         }

@@ -53,6 +53,17 @@ public sealed class OperatorSeatTests
     }
 
     [Fact]
+    public void A_seat_that_was_made_after_the_founding_is_offered_to_the_successor()
+    {
+        ClusterConfig founded = Found(Administrators.Single(Key(FirstOperator)));
+        ClusterConfig members = founded.Make(
+            ChangeOf.Administrators(Founded(signatures: 2, 0, 1, 2, 3).Administrators), FirstOperator);
+
+        Assert.False(new OperatorSeat(members, 3).IsVacated);
+        Assert.True(new OperatorSeat(Replace(members, 3), 3).IsVacated);
+    }
+
+    [Fact]
     public void A_proposal_carries_both_changes_and_a_part_of_it_is_refused()
     {
         IReadOnlyList<MemberChange> changes = Replace(Founded(signatures: 2, 0, 1, 2, 3), 3).Changes;
