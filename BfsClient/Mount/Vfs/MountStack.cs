@@ -45,8 +45,8 @@ internal sealed class MountStack
         ClientCache cache = Cache = new(validity, new FailureLog(warn), options.MaxInodes, options.MaxDataBytes);
         Updater = new CacheUpdater(cache);
 
-        ConflictResolver conflicts =
-            new(new ConflictFiles(_recalls, (keyring, root) => options.Key?.Unlock(keyring, root), options.Host));
+        ConflictResolver conflicts = new(
+            new ConflictFiles(_recalls, self, (keyring, root) => options.Key?.Unlock(keyring, root), options.Host));
         LateDelivery late = new(_recalls, self, () => cache.Inodes.SnapshotPaths(Root), conflicts, options.ChangeStore);
         MutationQueue queue = _queue = new(_recalls, self, kept, late, nowMicros, after);
         OrderedRpc ordered = Ordered = new(rpc, queue, cache.Inodes);

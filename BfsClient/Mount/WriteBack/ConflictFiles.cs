@@ -13,9 +13,11 @@ namespace BfsClient.Mount.WriteBack;
 /// would wait for the queue that is recovering.
 /// </summary>
 /// <param name="rpc">Below the <see cref="DurableInvoker"/>.</param>
+/// <param name="self">The mount's own credentials.</param>
 /// <param name="unlock">Opens the keyring of an encrypted directory with this mark; null without a grant.</param>
 /// <param name="host">This machine's name.</param>
-internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMark, KeyChain?> unlock, string host)
+internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyring, EncryptionMark, KeyChain?> unlock,
+    string host)
 {
     /// <summary>Only its owner may use a copy: the original's group and ACL are not known.</summary>
     private const uint CopyMode = 0x180;
@@ -28,6 +30,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     /// <summary>All other changes wait for a copy. These clone 64 GiB of chunks, or 256 MiB of pages.</summary>
     private const int MaxClones = 256;
 
+    private readonly PathFinder _paths = new(rpc, self);
     private readonly Dictionary<uint, KeyChain?> _keys = [];
     private readonly byte[] _operation = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
@@ -42,6 +45,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     public void Begin()
     {
         _keys.Clear();
+        _paths.Forget();
         HasFailed = false;
     }
 
@@ -49,6 +53,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     /// <returns>Null if none is left. An encrypted file never leaves its encrypted directory.</returns>
     public async ValueTask<Place?> NextPlaceAsync(LateChange change)
     {
+        await CompletePathAsync(change);
         while (change.Tried < change.Path.Length)
         {
             FileHandle directory = change.Path[change.Tried++].Directory;
@@ -97,11 +102,16 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     /// <param name="instead">Another place in a directory of the change's path.</param>
     public async ValueTask<string> PathOfAsync(LateChange change, Place? instead = null)
     {
+        await CompletePathAsync(change);
         PathStep[] path = change.Path;
         if (instead is not null)
         {
             path = path[(change.Tried - 1)..];
             path[0] = path[0] with { Name = instead.Name };
+        }
+        if (path[0].Name.Length == 0)
+        {
+            return $"inode {change.File.Inode}";
         }
         List<string> names = [];
         foreach (PathStep step in path.Reverse())
@@ -116,6 +126,16 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Func<Keyring, EncryptionMar
     public async ValueTask<string> SourceNameOfAsync(LateChange change) => change.Source is not { } source ? ""
         : PrintableName.Of(await PlainNameAsync(change, new(source.Directory, change.Before.Mark, source.Name))
             ?? source.Name);
+
+    /// <summary>Only once, because <see cref="LateChange.Tried"/> counts its steps.</summary>
+    private async ValueTask CompletePathAsync(LateChange change)
+    {
+        if (!change.IsPathComplete)
+        {
+            change.Path = await _paths.CompleteAsync(change.Credentials, change.Path);
+            change.IsPathComplete = true;
+        }
+    }
 
     private async ValueTask<byte[]?> FindFreeNameAsync(LateChange change, FileAttributes directory)
     {

@@ -84,6 +84,9 @@ internal sealed class LateChange
     /// <summary>The path of its target, else of its source or file: the last name first.</summary>
     public PathStep[] Path { get; set; } = [];
 
+    /// <summary>That path is as the replicas have it, and no longer as the cache had it.</summary>
+    public bool IsPathComplete { get; set; }
+
     /// <summary>How many directories of that path were tried for a conflict file.</summary>
     public int Tried { get; set; }
 

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 
@@ -57,5 +58,33 @@ public sealed class EncryptedConflictTests
             back.Conflicts.Select(one => desktop.Text(directory, one.CopyPath.Split('/')[^1])));
         Assert.Equal(old + "their line, which is longer", desktop.Text(directory, "diary"));
         Assert.False(drive.StateContains("secret") || drive.StateContains("conflict"));
+    }
+
+    [Fact]
+    public void The_replicas_complete_a_path_whose_directories_the_cache_has_forgotten()
+    {
+        using EncryptedDrive drive = new(delegates: true, sizeBytes: 256 << 20);
+        KeyedMount laptop = drive.Owner, desktop = drive.MountWithGrant();
+        FileHandle directory = laptop.Mkdir(drive.Top, "folder");
+        for (int i = 0; i < 8; i++)
+        {
+            laptop.Save(directory, $"warm{i}", "x");
+        }
+        drive.Drive.Idle(0.02);
+        drive.Drive[0].IsCutOff = true;
+        laptop.Save(directory, "name", "mine");
+        Assert.NotEqual(0, laptop.Timed.EndOffline());
+        SavedChanges saved = laptop.Timed.Store.Earlier;
+        SavedStep top = new(FileHandle.Root.Packed, Mark: default, Name: []);
+        laptop.Timed.Store.Write(saved with
+        {
+            Queued = [.. saved.Queued.Select(one => one with { Path = [one.Path[0] with { Mark = default }, top] })],
+        });
+        desktop.Save(directory, "name", "theirs");
+        drive.Drive[0].Reconnect();
+
+        Conflict conflict = Assert.Single(laptop.Timed.MountAgain().Conflicts);
+        Assert.StartsWith("/private/folder/name.conflict-", conflict.CopyPath, StringComparison.Ordinal);
+        Assert.Equal("mine", desktop.Text(directory, conflict.CopyPath.Split('/')[^1]));
     }
 }

@@ -87,6 +87,22 @@ public sealed class ConflictTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    public void A_conflict_is_reported_with_the_present_path_of_its_directory(bool unmounts)
+    {
+        CutOff();
+        Rewrite(_holder, "warm7", "mine");
+        ComeBack(unmounts, () =>
+        {
+            Rewrite(Other, "warm7", "theirs");
+            Assert.Equal(Errno.Ok, Drive.Wait(Other.Files.RenameAsync(s_root, FileHandle.Root, "home0"u8,
+                _holders.Homes[1], "moved"u8, RenameFlags.None)));
+        });
+        Assert.Equal(("/home1/moved/warm7", "mine"), (_holder.Conflicts[0].Path, OnlyCopy()));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     public void A_copy_whose_name_is_taken_arrives_before_its_original_goes(bool unmounts)
     {
         CutOff();

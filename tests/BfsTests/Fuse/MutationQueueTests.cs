@@ -34,7 +34,7 @@ public sealed class MutationQueueTests
         ManualTimers timers)
     {
         Credentials self = new(0, 0, []);
-        ConflictResolver conflicts = new(new ConflictFiles(replicas, (_, _) => null, "host"));
+        ConflictResolver conflicts = new(new ConflictFiles(replicas, self, (_, _) => null, "host"));
         LateDelivery late = new(replicas, self, () => new PathSnapshot([], FileHandle.Root), conflicts, store: null);
         MutationQueue queue = new(replicas, self, kept, late, nowMicros, timers.After);
         Assert.True(queue.OpenAsync().AsTask().IsCompletedSuccessfully);
