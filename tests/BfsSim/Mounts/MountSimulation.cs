@@ -1,5 +1,6 @@
 using BfsClient.Mount.WriteBack;
 using BfsCore;
+using BfsCore.FileProtocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 
@@ -137,12 +138,30 @@ internal sealed class MountSimulation : ISimulation
     {
         PlainFiles files = new(_random.Choose(_mounts), _tree, _random.Fork(), "audit");
         UserProcess process = files.Process;
-        Outcome<KernelFile> opened = await files.OpenAsync(copy.Path.TrimStart('/'), OpenFlags.ReadOnly);
-        SimulationException.Require(!opened.Failed, $"the conflict file {copy.Path} gives {opened.Error}");
-        Descriptor file = new(process, opened.Value, new Opening($"{process}", new Absences(), original, 0));
-        await file.CheckConflictFileAsync(copy);
-        await file.CloseAsync();
+        foreach (string path in PresentPathsOf(copy))
+        {
+            Outcome<KernelFile> opened = await files.OpenAsync(path, OpenFlags.ReadOnly);
+            if (opened.Failed)
+            {
+                SimulationException.Require(opened.Error == Errno.ENOENT, $"{path} gives {opened.Error}");
+                continue;
+            }
+            bool isCopy = opened.Value.Inode.Node == copy.Id;
+            Descriptor file = new(process, opened.Value, new Opening($"{process}", new Absences(), original, 0));
+            await (isCopy ? file.CheckConflictFileAsync(copy) : Task.CompletedTask);
+            await file.CloseAsync();
+            if (isCopy)
+            {
+                return;
+            }
+        }
+        throw new SimulationException($"the conflict file {copy.Path} was not there when it was reported");
     }
+
+    /// <summary>Where a conflict file can be now, if its path was right when it was reported.</summary>
+    private IEnumerable<string> PresentPathsOf(ConflictFile copy) => copy.Directories is null ? [copy.Path[1..]]
+        : _tree.MovedDirectories.Where(name => copy.Directories.Contains(name.Current))
+            .Select(name => $"{name.Path}/{Path.GetFileName(copy.Path)}");
 
     /// <summary>A task, because the relay would catch an exception.</summary>
     private Task NoteConflictAsync(MountNode mount, Conflict conflict)
@@ -152,7 +171,12 @@ internal sealed class MountSimulation : ISimulation
         {
             return Task.FromException(new SimulationException($"{mount.Name} has a needless conflict: {conflict}"));
         }
-        file.NoteConflict(new ConflictFile(conflict.CopyPath, mount.Absences, _events.NowMicros));
+        NameHistory? directory =
+            _tree.MovedDirectories.FirstOrDefault(name => $"/{name.Path}" == Path.GetDirectoryName(conflict.CopyPath));
+        file.NoteConflict(new ConflictFile(conflict.CopyPath, conflict.Copy.Packed, mount.Absences, _events.NowMicros)
+        {
+            Directories = directory?.Since(mount.Absences.ReturnedMicros).OfType<DriveNode>().ToArray(),
+        });
         return Task.CompletedTask;
     }
 

@@ -146,6 +146,7 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
     private async Task<NameHistory> NewDirectoryAsync()
     {
         NameHistory name = new(TemporaryName());
+        _tree.TemporaryDirectories.Add(name);
         await process.SucceedAsync("mkdir", name.Path, (calls, thread) => calls.MkdirAsync(thread, name.Path));
         name.BeginChange(new DriveNode { Child = await NewFileAsync($"{name.Path}/{SharedTree.ChildName}", true) });
         name.EndChange(_tree.NowMicros);

@@ -39,6 +39,11 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
     /// <summary>A directory that others take the place of.</summary>
     public NameHistory Directory { get; } = new("site");
 
+    /// <summary>The names under which directories were made for those two.</summary>
+    public List<NameHistory> TemporaryDirectories { get; } = [];
+
+    public IEnumerable<NameHistory> MovedDirectories => TemporaryDirectories.Append(Directory);
+
     public SharedPath[] Paths => [.. Names.Select(name => new SharedPath(name)),
         .. ((SharedPath[])[new(Link), new(LinkedDirectory, true), new(Directory, true)])
             .Where(path => path.Name.Current is not null)];

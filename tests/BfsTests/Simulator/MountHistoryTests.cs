@@ -94,7 +94,7 @@ public sealed class MountHistoryTests
         Opening sleeper = Open(_there);
         WriteWhileAway(sleeper, 7);
         Write(Open(_here), 6);
-        ConflictFile copy = new("copy", _there, ++_now);
+        ConflictFile copy = new("copy", Id: 1, _there, ++_now);
         _file.NoteConflict(copy);
         _file.NoteDelivery(_there, ++_now);
         Read(Open(_there), 6);

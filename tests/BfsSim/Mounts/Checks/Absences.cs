@@ -20,6 +20,9 @@ internal sealed class Absences
     /// <summary>It is away and may hold a delegation, so it may acknowledge writes that it cannot send.</summary>
     public bool DefersWrites { get; set; }
 
+    /// <summary>When the last one ended.</summary>
+    public long ReturnedMicros => _all[^1].Ended;
+
     public void Begin(long nowMicros) => _all.Add((nowMicros, long.MaxValue));
 
     public void End(long nowMicros) => _all[^1] = (_all[^1].Began, nowMicros);

@@ -10,8 +10,16 @@ internal enum Discipline
 }
 
 /// <summary>A file that a mount has reported to hold its version of another.</summary>
+/// <param name="Id">The relay's identifier.</param>
 /// <param name="Mount">Stands for the mount.</param>
-internal sealed record ConflictFile(string Path, Absences Mount, long ReportedMicros);
+internal sealed record ConflictFile(string Path, ulong Id, Absences Mount, long ReportedMicros)
+{
+    /// <summary>
+    /// If programs move the directory of its path: all that this name has led to between the mount's return and the
+    /// report. Otherwise null.
+    /// </summary>
+    public DriveNode[]? Directories { get; init; }
+}
 
 /// <summary>A write of one record. Each has a value of its own, but truncations write 0.</summary>
 internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long beganMicros)
