@@ -63,11 +63,12 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
         {
             NoteLoss(conflict.File);
         }
-        else if (conflict.Copy != default)
+        if (conflict.Copy != default && open.Find(conflict.File) is { } inode)
         {
-            open.Find(conflict.File)?.NoteConflict(conflict.Copy);
+            inode.NoteConflict(conflict.Copy);
+            work.Start(DropPagesAsync(inode, conflict.Copy));
         }
-        if (conflict.File != default)
+        else if (conflict.File != default)
         {
             InvalidatePages(conflict.File);
         }
@@ -75,4 +76,10 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
 
     /// <summary>The kernel's pages of a file have writes that the file has not got.</summary>
     public void InvalidatePages(FileHandle file) => work.Start(frontEnd.Invalidations.PostAsync([file]));
+
+    private async ValueTask DropPagesAsync(OpenInode inode, FileHandle conflictFile)
+    {
+        await frontEnd.Invalidations.PostAsync([inode.Handle]);
+        inode.NotePagesDropped(conflictFile);
+    }
 }

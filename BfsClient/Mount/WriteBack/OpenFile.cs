@@ -124,6 +124,9 @@ public sealed class OpenFile
     /// <summary>Null until a read has met a chunk.</summary>
     internal ChunkCursor? Chunks { get; set; }
 
+    /// <summary>A stand-in whose writes go to the file itself, until the next conflict.</summary>
+    internal OpenFile Undiverted() => new(Inode, Opener, Mode) { Attributes = Attributes, Mark = Mark };
+
     /// <summary>Steps over the directory entry that was peeked.</summary>
     internal void NextEntry() => Page!.Step();
 

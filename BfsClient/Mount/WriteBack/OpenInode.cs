@@ -10,6 +10,9 @@ internal sealed class OpenInode(CachedInode cached)
 {
     private const uint SetIdBits = ModeBits.SetUid | ModeBits.SetGid;
 
+    // While the kernel drops its pages after a conflict: the ranges that it has read since. Otherwise null.
+    private List<(ulong Offset, ulong End)>? _readSinceConflict;
+
     public FileHandle Handle => cached.Handle;
     public CachedInode Cached => cached;
 
@@ -104,7 +107,26 @@ internal sealed class OpenInode(CachedInode cached)
         return wasDeferred;
     }
 
-    public void NoteConflict(FileHandle conflictFile) => ConflictFiles = [.. ConflictFiles, conflictFile];
+    public void NoteConflict(FileHandle conflictFile)
+    {
+        ConflictFiles = [.. ConflictFiles, conflictFile];
+        _readSinceConflict = [];
+    }
+
+    /// <summary>The kernel has dropped the pages that it had when this conflict file was made.</summary>
+    public void NotePagesDropped(FileHandle conflictFile)
+    {
+        if (conflictFile == ConflictFiles[^1])
+        {
+            _readSinceConflict = null;
+        }
+    }
+
+    public void NotePagesRead(ulong offset, int bytes) => _readSinceConflict?.Add((offset, offset + (ulong)bytes));
+
+    /// <summary>Whether the kernel's page may be from before the last conflict, with this mount's version.</summary>
+    public bool MayHavePageOfConflict(ulong offset) =>
+        _readSinceConflict?.Exists(read => read.Offset <= offset && offset < read.End) == false;
 
     /// <summary>A lock's holder reads the file itself, so the next holder must find its writes there.</summary>
     public void NoteLockGranted() => ConflictsBeforeLock = ConflictFiles.Count;

@@ -1,3 +1,6 @@
+using System.Runtime.InteropServices;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
@@ -82,6 +85,52 @@ public sealed class ConflictTests : IDisposable
         _holder.Write(file, 0, "a locked");
         Assert.Equal(Errno.Ok, _holder.Fsync(file));
         Assert.Equal(("a locked", "first second third"), (There("warm7"), OnlyCopy()));
+    }
+
+    /// <summary>The kernel writes three whole pages back, of which it has read the second since the conflict.</summary>
+    [Fact]
+    public void A_mapped_page_goes_to_the_file_whose_content_it_has()
+    {
+        const int page = 4096;
+        TestKernel kernel = _holder.NewKernel();
+        Latch dropping = new();
+        ulong node = Handle(_holder, "warm7").Packed;
+        ulong handle = MemoryMarshal.Read<FuseOpenOut>(kernel.Ask(FuseOpcode.Open, node,
+            TestKernel.Bytes(new FuseOpenIn { Flags = KernelMount.ReadWrite })).Body).FileHandle;
+        kernel.InvalidatePages = (_, _) => dropping.WaitAsync();
+        CutOff();
+        Rewrite(_holder, "warm7", new string('m', 3 * page));
+        ComeBack(unmounts: false, () => Rewrite(Other, "warm7", new string('t', 3 * page)));
+
+        kernel.Ask(FuseOpcode.Read, node,
+            TestKernel.Bytes(new FuseReadIn { FileHandle = handle, Offset = page, Size = page }));
+        WriteBack("abc");
+        Assert.Equal(("tbt", "amc"), (PagesOf("warm7"), PagesOf(_holder.Conflicts[0].CopyPath.Split('/')[^1])));
+        dropping.Set();
+        WriteBack("d");
+        Assert.Equal(("dbt", "amc"), (PagesOf("warm7"), PagesOf(_holder.Conflicts[0].CopyPath.Split('/')[^1])));
+
+        void WriteBack(string letters)
+        {
+            byte[] pages = [.. letters.SelectMany(letter => Enumerable.Repeat((byte)letter, page))];
+            FuseWriteIn write = new()
+            {
+                FileHandle = handle,
+                Size = (uint)pages.Length,
+                WriteFlags = FuseConstants.WriteCache,
+            };
+            Assert.Equal(0, kernel.Ask(FuseOpcode.Write, node, TestKernel.Bytes(write), pages).Error);
+            Drive.Idle(1.5);
+        }
+
+        string PagesOf(string name)
+        {
+            byte[] content = new byte[3 * page];
+            OpenFile file = Other.Open(Handle(Other, name), OpenMode.Read);
+            Assert.Equal(content.Length, Drive.Wait(Other.Files.ReadAsync(file, 0, content, call: null)).Value);
+            Other.Files.Release(file);
+            return string.Concat(content.Chunk(page).Select(one => (char)one.Distinct().Single()));
+        }
     }
 
     [Theory]
