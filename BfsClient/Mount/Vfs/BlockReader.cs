@@ -42,6 +42,17 @@ internal sealed class BlockReader(ClientCache cache, KeyTable keys, ChunkedFileR
             : FetchAsync(file, index, isLeased, call);
     }
 
+    /// <summary>As <see cref="FindAsync"/>, but in the conflict file if writes go there.</summary>
+    public ValueTask<Outcome<BaseBlock>> FindToPatchAsync(OpenFile file, ulong index, KnownBlock? conflict)
+    {
+        if (file.ConflictFile == default)
+        {
+            return FindAsync(file, index, conflict, call: null);
+        }
+        OpenFile copy = new(new OpenInode(cache.Inodes.GetOrAdd(file.ConflictFile)), file.Opener, file.Mode);
+        return FetchAsync(copy, index, isLeased: false, call: null);
+    }
+
     /// <param name="plain">Of a block's size; the part beyond the plaintext is cleared.</param>
     /// <returns>The length of the plaintext.</returns>
     public async ValueTask<Outcome<int>> DecryptAsync(OpenFile file, ulong index, ReadOnlyMemory<byte> block,

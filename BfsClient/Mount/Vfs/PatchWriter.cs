@@ -32,7 +32,7 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
             {
                 await Signal.After(after, s_pause);
             }
-            bool isLeased = inode.Cached.TryGetLeased(out FileAttributes before);
+            bool isLeased = inode.Cached.TryGetLeased(out FileAttributes before) && write.ConflictFile == default;
             using BlockUpdate update = new()
             {
                 KeepsSetId = (bundle.Pieces[0].Flags & WriteQueue.KeepSetIdFlag) != 0,
@@ -106,7 +106,7 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
         if (inBlock > 0)
         {
             Outcome<int> kept = await DecryptBaseAsync(piece.File, index,
-                await blocks.FindAsync(piece.File, index, conflict, call: null), update, plain);
+                await blocks.FindToPatchAsync(piece.File, index, conflict), update, plain);
             if (kept.Failed)
             {
                 return kept.Error;
@@ -126,7 +126,7 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
         List<ulong> indexes = IndexesOf(bundle);
         // All reads are in flight together.
         List<Task<Outcome<BaseBlock>>?> bases = indexes.ConvertAll(index =>
-            LastWhole(bundle, index) < 0 ? blocks.FindAsync(file, index, conflict, call: null).AsTask() : null);
+            LastWhole(bundle, index) < 0 ? blocks.FindToPatchAsync(file, index, conflict).AsTask() : null);
         foreach ((ulong index, Task<Outcome<BaseBlock>>? found) in indexes.Zip(bases))
         {
             int whole = LastWhole(bundle, index);

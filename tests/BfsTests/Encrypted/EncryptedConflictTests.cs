@@ -87,4 +87,40 @@ public sealed class EncryptedConflictTests
         Assert.StartsWith("/private/folder/name.conflict-", conflict.CopyPath, StringComparison.Ordinal);
         Assert.Equal("mine", desktop.Text(directory, conflict.CopyPath.Split('/')[^1]));
     }
+
+    [Fact]
+    public void A_diverted_write_patches_the_blocks_of_the_conflict_file()
+    {
+        const int Edge = EncryptedBlocks.PlainBytes;
+        using EncryptedDrive drive = new(delegates: true, sizeBytes: 256 << 20);
+        KeyedMount laptop = drive.Owner, desktop = drive.MountWithGrant();
+        FileHandle directory = laptop.Mkdir(drive.Top, "folder");
+        for (int i = 0; i < 8; i++)
+        {
+            laptop.Save(directory, $"warm{i}", "x");
+        }
+        OpenFile file = laptop.Timed.Open(laptop.Save(directory, "file", new string('o', Edge + 10)));
+        drive.Drive.Idle(0.02);
+        drive.Drive[0].IsCutOff = true;
+        laptop.Write(file, Edge + 10, "late"u8);
+        Assert.Equal(Errno.Ok, laptop.Timed.Flush(file));
+        Overwrite('t');
+        drive.Drive[0].Reconnect();
+        drive.Drive.Idle(0.5);
+        Overwrite('u');
+
+        laptop.Write(file, Edge - 1, "ab"u8);
+        laptop.Close(file);
+
+        Assert.Equal(new string('t', Edge - 1) + "abooooooooolate",
+            desktop.Text(directory, Assert.Single(laptop.Timed.Conflicts).CopyPath.Split('/')[^1]));
+        Assert.Equal(new string('u', Edge + 10), desktop.Text(directory, "file"));
+
+        void Overwrite(char letter)
+        {
+            OpenFile theirs = desktop.Timed.Open(file.Handle);
+            desktop.Write(theirs, 0, KeyedMount.Bytes(new string(letter, Edge + 10)));
+            desktop.Close(theirs);
+        }
+    }
 }
