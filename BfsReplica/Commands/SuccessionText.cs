@@ -26,8 +26,11 @@ internal static class SuccessionText
         };
         foreach (Survivor later in choice.Later)
         {
-            yield return $"warning: {later.Directory} reaches batch {later.Reach.Value}; the changes after batch "
-                + $"{chosen.Seq.Value} are lost";
+            yield return later.Reach > chosen.Seq
+                ? $"warning: {later.Directory} reaches batch {later.Reach.Value}; the changes after batch "
+                    + $"{chosen.Seq.Value} are lost"
+                : $"warning: {later.Directory} has the drive as of {MomentOf(later)}; the changes that only it has "
+                    + "are lost";
         }
         if (chosen.SealedNanos == 0)
         {
@@ -62,6 +65,10 @@ internal static class SuccessionText
         {
             yield return UseOfState(survivor, all, choice);
         }
+        if (survivor.IsIntact && survivor.Seq > SeqNum.Max(survivor.Committed, choice.Chosen.Seq))
+        {
+            yield return "its last batches are not known to have committed";
+        }
         if (SavedFragments.AreIn(survivor.Directory))
         {
             yield return "its fragments are used";
@@ -88,7 +95,7 @@ internal static class SuccessionText
             return "its state has no batch in common with the chosen one, and is not used";
         }
         Survivor? twin = all.TakeWhile(other => other != survivor).Prepend(chosen)
-            .FirstOrDefault(other => other.IsIntact && other.PossibleReplicas == survivor.PossibleReplicas);
+            .FirstOrDefault(other => other.IsIntact && other.MayBeSameReplicaAs(survivor));
         return twin is not null ? $"it may be of the same replica as {twin.Directory}, so both count as one witness"
             : $"it confirms the chosen state up to batch {Math.Min(survivor.Seq.Value, chosen.Seq.Value)}";
     }

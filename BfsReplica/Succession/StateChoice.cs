@@ -5,6 +5,9 @@ namespace BfsReplica.Succession;
 /// <summary>Decides which state a new cluster continues (docs/internals/state.md, "Succession").</summary>
 internal sealed class StateChoice
 {
+    /// <summary>Every replica has left an intact state.</summary>
+    private readonly bool _hasAllReplicas;
+
     /// <param name="survivors">At least one is intact.</param>
     public StateChoice(IReadOnlyList<Survivor> survivors)
     {
@@ -19,6 +22,7 @@ internal sealed class StateChoice
         Confirmed = agreed?.Seq;
         Chosen = agreed is null ? intact.MaxBy(survivor => survivor.Seq)! : Among(agreed, intact);
         Rival = agreed is null ? Array.Find(intact, Chosen.Contradicts) : null;
+        _hasAllReplicas = Survivor.CountReplicas(intact) >= Chosen.Drive.Members.N;
         Later = [.. survivors.Where(IsLater).OrderByDescending(survivor => survivor.Reach)];
     }
 
@@ -53,13 +57,15 @@ internal sealed class StateChoice
         {
             { State: not null, IsIntact: false } =>
                 $"Its state is damaged; \"bfs rescue {latest.Directory}\" saves what is left of its files",
-            _ when !latest.IsIntact || latest.Reach > latest.Seq =>
+            _ when !latest.IsIntact || latest.Reach > SeqNum.Max(latest.Seq, Chosen.Seq) =>
                 "It lacks the state of that batch: name a directory that has it",
             _ => $"{DoubtAbout(latest)}. If you trust it, run again without the other directories, or with only "
                 + "their chunks/",
         };
-        return $"{latest.Directory} reaches batch {latest.Reach.Value}, but the new cluster would continue from batch "
-            + $"{Chosen.Seq.Value}. {remedy}. With --force, the later changes are lost";
+        string moments = latest.Reach > Chosen.Seq
+            ? $"reaches batch {latest.Reach.Value}, but the new cluster would continue from batch {Chosen.Seq.Value}"
+            : $"has a later moment than {Chosen.Directory}, from which the new cluster would continue";
+        return $"{latest.Directory} {moments}. {remedy}. With --force, the later changes are lost";
     }
 
     /// <summary>
@@ -75,14 +81,25 @@ internal sealed class StateChoice
 
     private bool IsLater(Survivor other)
     {
+        // A client gets no result before a quorum has the batch. With all replicas here, f+1 would confirm that batch.
+        if (other.IsIntact && Chosen.AgreesWith(other, through: _hasAllReplicas ? other.Committed : other.Reach))
+        {
+            return false;
+        }
         // Batches go on while a drive is sealed, but change no file. A seal that was undone proves nothing.
         bool hasSameSeal = Chosen.SealedNanos != 0 && other.State is not null && other.Seq == other.Reach
             && other.SealedNanos == Chosen.SealedNanos;
-        return other.Reach > Chosen.Seq && !hasSameSeal;
+        // A cluster that was restored from a backup counts its batches again from there.
+        bool isLaterInTime = other.State?.Drive.TimeNanos > Chosen.Drive.TimeNanos;
+        return (other.Reach > Chosen.Seq || isLaterInTime) && !hasSameSeal;
     }
 
     private string DoubtAbout(Survivor other)
     {
+        if (other.Seq < Chosen.Seq)
+        {
+            return "It has fewer batches, as if the cluster had gone on from an earlier backup";
+        }
         if (Chosen.Contradicts(other))
         {
             return $"Its state differs from that of {Witnesses} others";

@@ -18,7 +18,8 @@ internal sealed class Survivor
         Directory = directory;
         State = state;
         PossibleReplicas = FindReplicas(directory, cluster.N);
-        Reach = SeqNum.Max(state?.Drive.Seq ?? default, LastCommittedIn(directory, cluster));
+        Committed = LastCommittedIn(directory, cluster);
+        Reach = SeqNum.Max(state?.Drive.Seq ?? default, Committed);
     }
 
     public string Directory { get; }
@@ -27,10 +28,11 @@ internal sealed class Survivor
 
     public bool IsIntact => State?.Drive is { IsIntact: true, Seq: not null };
 
-    /// <summary>
-    /// A bit for each replica whose directory this may be. Directories with the same bits count as one witness.
-    /// </summary>
+    /// <summary>A bit for each replica whose directory this may be; never zero.</summary>
     public ulong PossibleReplicas { get; }
+
+    /// <summary>The last batch that it knows to have committed; zero if it shows none.</summary>
+    public SeqNum Committed { get; }
 
     /// <summary>The last batch that it has, or knows to have committed; zero if it shows none.</summary>
     public SeqNum Reach { get; }
@@ -43,8 +45,26 @@ internal sealed class Survivor
     /// <summary>When the drive was sealed; 0 if it is not.</summary>
     public long SealedNanos => State!.View.Volume.Super.SealedNanos;
 
-    public static int CountReplicas(IEnumerable<Survivor> survivors) =>
-        survivors.DistinctBy(survivor => survivor.PossibleReplicas).Count();
+    /// <summary>How many of them are certain to be of different replicas.</summary>
+    public static int CountReplicas(IEnumerable<Survivor> survivors)
+    {
+        List<Survivor> counted = [];
+        // One that may be of any replica must not displace several that are known.
+        foreach (Survivor survivor in survivors.OrderBy(survivor => ulong.PopCount(survivor.PossibleReplicas)))
+        {
+            if (!counted.Exists(survivor.MayBeSameReplicaAs))
+            {
+                counted.Add(survivor);
+            }
+        }
+        return counted.Count;
+    }
+
+    public bool MayBeSameReplicaAs(Survivor other) => (PossibleReplicas & other.PossibleReplicas) != 0;
+
+    /// <summary>Whether both states have had the same digest after this batch or a later one.</summary>
+    public bool AgreesWith(Survivor other, SeqNum through) => Drive.Digests.Any(own =>
+        own.Key >= through && other.Drive.Digests.TryGetValue(own.Key, out Digest digest) && digest == own.Value);
 
     /// <summary>Whether both states have had different digests after some batch.</summary>
     public bool Contradicts(Survivor other) => Drive.Digests.Any(own =>
@@ -58,6 +78,10 @@ internal sealed class Survivor
     {
         byte[] store = SmallFile.ReadOptional(Path.Combine(directory, "stable.store"), MaxStableStoreBytes) ?? [];
         int[] possible = [.. Enumerable.Range(0, replicas).Except(FileStableStore.PrincipalsIn(store))];
+        if (possible.Length == 0)
+        {
+            possible = [.. Enumerable.Range(0, replicas)];
+        }
         int[] named = Array.FindAll(possible, id => Path.GetFileName(directory) == $"replica-{id}");
         return (named.Length > 0 ? named : possible).Aggregate(0UL, (bits, id) => bits | (1UL << id));
     }

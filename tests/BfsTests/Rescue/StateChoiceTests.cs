@@ -50,6 +50,39 @@ public sealed class StateChoiceTests : IDisposable
         Assert.EndsWith("both count as one witness", Listing(choice)[1]);
     }
 
+    [Fact]
+    public void A_copy_that_does_not_show_its_replica_is_no_second_witness()
+    {
+        string copy = Stored(0, "lie");
+        File.Delete(Path.Combine(copy, "stable.store"));
+        StateChoice choice = Choose(Stored(0, "lie"), copy, Stored(1));
+
+        Assert.Null(choice.Confirmed);
+        Assert.EndsWith("both count as one witness", Listing(choice)[1]);
+    }
+
+    [Fact]
+    public void A_directory_that_does_not_show_its_replica_hides_no_witness()
+    {
+        string unknown = Stored(0);
+        File.Delete(Path.Combine(unknown, "stable.store"));
+
+        Assert.NotNull(Choose(unknown, Stored(1), Stored(2)).Confirmed);
+    }
+
+    /// <summary>The cluster was restored from an earlier backup, and has run on.</summary>
+    [Fact]
+    public void A_state_of_a_later_time_with_fewer_batches_is_not_passed_over_without_force()
+    {
+        string later = Stored(0, "other", timeNanos: 2 * Seal);
+        StateChoice choice =
+            Choose(later, Stored(1, batches: 9, timeNanos: Seal), Stored(2, batches: 9, timeNanos: Seal));
+
+        Assert.StartsWith($"{later} has a later moment", choice.Refusal(acceptsLoss: false));
+        Assert.Null(choice.Refusal(acceptsLoss: true));
+        Assert.Contains(SuccessionText.Describe(choice), line => line.StartsWith($"warning: {later} has the drive"));
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(Seal)]
@@ -87,9 +120,10 @@ public sealed class StateChoiceTests : IDisposable
             Choose(later, Stored(1)).Refusal(acceptsLoss: false));
     }
 
-    private string Stored(int replica, string name = "truth", int batches = 1, long sealedNanos = 0)
+    private string Stored(int replica, string name = "truth", int batches = 1, long sealedNanos = 0,
+        long timeNanos = 0)
     {
-        var drive = new StoredDrive();
+        var drive = new StoredDrive { TimeNanos = timeNanos };
         _drives.Add(drive);
         drive.Files.NewFile(FileHandle.Root, name);
         drive.Volume.ChangeSuper().SealedNanos = sealedNanos;

@@ -2,7 +2,9 @@ using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Replication;
+using BfsReplica.Commands;
 using BfsReplica.Offline;
+using BfsReplica.Succession;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;
@@ -66,6 +68,19 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
     }
 
     [Fact]
+    public void A_batch_that_only_one_of_all_replicas_has_voted_for_is_no_loss()
+    {
+        using var scratch = new ScratchSpace(Path.GetTempPath());
+        var options = new OfflineOptions(cluster.Restarted, scratch) { Others = cluster.Others, KeepsDigests = true };
+        using var survivors = new Survivors(options, new Progress());
+        var choice = new StateChoice(survivors.All);
+
+        Assert.True(choice.Chosen.Seq < survivors.All[0].Seq);
+        Assert.Null(choice.Refusal(acceptsLoss: false));
+        Assert.Contains(SuccessionText.List(survivors.All, choice), line => line.Contains("not known to have"));
+    }
+
+    [Fact]
     public void The_report_says_how_far_the_archive_goes()
     {
         var rescued = new Rescued(Survivor("true"));
@@ -116,8 +131,11 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
         /// <summary>The survivor after it has voted for one more batch, left its view, and been restarted.</summary>
         public string Restarted => _directory.File("restarted");
 
+        /// <summary>The three other replicas, before that batch.</summary>
+        public string[] Others => [.. Enumerable.Range(0, 3).Select(id => _directory.File($"replica-{id}"))];
+
         /// <summary>A check of another replica while it ran, through the survivor's last batch.</summary>
-        internal BfsReplica.Commands.Report Running { get; private set; } = null!;
+        internal Report Running { get; private set; } = null!;
 
         public async ValueTask InitializeAsync()
         {
@@ -167,6 +185,7 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
                 ClusterFixture.WaitFor(() => new Rescued(survivor).Entries.ContainsKey("decided/"));
                 long view = Headers(survivor).Max(record => record.View.Value), primary = view % 4;
                 await replicas.StopAsync(id => id != 3 && id != primary % 3);
+                Shell.Run(replicas.Home.Path, $"cp -r --sparse=always replica-[012] '{_directory.Path}'");
                 _ = client.InvokeDurableAsync(files.Encode(() => files.Mkdir(FileHandle.Root, "undecided")));
                 ClusterFixture.WaitFor(() => new Rescued(survivor).Entries.ContainsKey("undecided/"));
                 replicas.HandOver((int)primary);
