@@ -6,6 +6,7 @@ Follows the description in docs/internals/encryption.md, and shares no code with
 import base64
 import hashlib
 import hmac
+import itertools
 import os
 import re
 import sys
@@ -59,6 +60,22 @@ def decrypt_name(keys, salt, name):
     return AESSIV(derive(key, b"names", 64)).decrypt(base64.urlsafe_b64decode(name[1:] + "=="), [salt]).rstrip(b"\0")
 
 
+def free_damaged_path(path):
+    """For NAME.damaged or NAME.damaged.N, a NAME.damaged.N that does not exist."""
+    stem = re.sub(rb"\.damaged(\.[0-9]+)?\Z", b"", os.fsencode(path.name))
+    suffixes = (b".damaged.%d" % number for number in itertools.count(1))
+    paths = (path.with_name(os.fsdecode(stem[:255 - len(suffix)] + suffix)) for suffix in suffixes)
+    return next(free for free in paths if not os.path.lexists(free))
+
+
+def move_damaged_aside(path, seen):
+    """The rescue could not read the names, so it may have given a damaged file that of an intact one."""
+    for stored, (other, mark) in seen.items():
+        if other == path and ".damaged" in stored.name and not path.is_dir():
+            seen[stored] = free_damaged_path(path), mark
+            path.rename(seen[stored][0])
+
+
 def write_entry(archive, member, path, keys, salt, attributes):
     if member.isdir():
         path.mkdir(exist_ok=True)
@@ -100,6 +117,7 @@ def restore(archive, member, recovery, rings, seen):
         if keys := open_keyring(attributes["system.bfs.keyring"], mark, recovery):
             rings[mark[:4]] = keys
     name = stored.name.encode("utf-8", "surrogateescape")
+    suffix = ""
     if parent_mark[:4] in rings and not member.isdev():
         # A hard link without a mark leads to a FIFO or the like, and is skipped below.
         require(mark[:4] == parent_mark[:4] or (member.islnk() and not mark), "forged entry")
@@ -111,6 +129,11 @@ def restore(archive, member, recovery, rings, seen):
         require(name not in (b"", b".", b"..") and b"/" not in name and b"\0" not in name, "forged name")
         path /= os.fsdecode(name)
     if mark[:4] in rings and not member.isdev():
+        require(os.path.realpath(path.parent) == str(path.parent), "its path leads through a symbolic link")
+        if os.path.lexists(path) and suffix:
+            path = free_damaged_path(path)
+        elif os.path.lexists(path):
+            move_damaged_aside(path, seen)
         require(os.path.realpath(path) == str(path), "its path leads through a symbolic link")
         path.parent.mkdir(parents=True, exist_ok=True)
         if member.islnk():

@@ -119,6 +119,30 @@ public sealed class EncryptedRescueTests : IDisposable
             """));
     }
 
+    [Theory]
+    [InlineData("False")]
+    [InlineData("True")]
+    public void The_script_gives_a_damaged_file_no_name_of_an_intact_one(string isDamagedLast)
+    {
+        FileHandle directory = _drive.Owner.HandleOf(_drive.Top, "secret");
+        _drive.Owner.Save(directory, "sparse.damaged", "intact");
+        _drive.Owner.Mkdir(directory, "sparse.damaged.1");
+        string replica = Save();
+        _stored.Damage(_stored.Volume.OffsetOf(_stored.Volume.GetInode(_sparse.Inode).XattrBlock) + 4000);
+        File.WriteAllBytes(Path.Combine(_stored.Root, "rescued.tar"), new Rescued(replica).Archive);
+
+        Assert.Equal("intact5000000\n", Shell.Run(_stored.Root, $"""
+            python3 -c 'import tarfile
+            archive, raw = tarfile.open("rescued.tar"), open("rescued.tar", "rb").read()
+            parts = [(m.name.count("/"), m.name.endswith(".damaged") == {isDamagedLast}, m.offset, archive.offset)
+                     for m in iter(archive.next, None)]
+            with open("sorted.tar", "wb") as out:
+                out.write(b"".join(raw[start:end] for *_, start, end in sorted(parts)) + bytes(1024))'
+            echo {_drive.Recovery.ToText()} | '{Repository.Root}/scripts/decrypt-archive.py' sorted.tar later
+            cd later/private/secret; cat sparse.damaged; test -d sparse.damaged.1; stat -c %s sparse.damaged.2
+            """));
+    }
+
     [Fact]
     public void A_path_that_is_too_deep_on_an_encrypted_drive_is_decrypted_in_lost_and_found()
     {
