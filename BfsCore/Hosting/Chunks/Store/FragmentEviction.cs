@@ -20,6 +20,9 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
     private long _nextPassMicros;
     private Poll? _poll;
 
+    /// <summary>The replicas that have let a poll of this pass time out, and not answered since.</summary>
+    private ulong _silent;
+
     /// <summary>Is told each slot that was emptied.</summary>
     public Action<uint>? Dropped { get; set; }
 
@@ -30,6 +33,7 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
         if (_passBeganMicros is null && slots.LacksSpace && port.Host.NowMicros >= _nextPassMicros)
         {
             _passBeganMicros = port.Host.NowMicros;
+            _silent = 0;
             Continue(new Place(Family: 0, FirstSlot: 0));
         }
     }
@@ -37,13 +41,14 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
     /// <param name="answer">An authentic DEAD of a replica.</param>
     public void OnAnswer(in ChunkHeader answer)
     {
+        _silent &= ~ChunkPort.BitOf(answer.Sender);
         if (_poll is not { } poll || answer.Slot != poll.Question.FirstSlot || answer.Digest != poll.Question.Digest)
         {
             return;
         }
         poll.Answers[answer.Sender] = answer.Targets;
-        int silent = port.Replicas - 1 - poll.Answers.Count;
-        if (poll.Asked.All(i => poll.VotesFor(i) >= witnesses || poll.VotesFor(i) + silent < witnesses))
+        int awaited = port.In(Others & ~_silent & ~poll.Answered).Count();
+        if (poll.Asked.All(i => poll.VotesFor(i) >= witnesses || poll.VotesFor(i) + awaited < witnesses))
         {
             End(poll);
         }
@@ -110,15 +115,20 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
             port.Send(replica, message);
             message.Release();
         }
-        port.Host.After(AnswerMicros, () => End(poll));
+        port.Host.After(AnswerMicros, () => OnTimeout(poll));
+    }
+
+    private void OnTimeout(Poll poll)
+    {
+        if (ReferenceEquals(_poll, poll))
+        {
+            _silent = Others & ~poll.Answered;
+            End(poll);
+        }
     }
 
     private void End(Poll poll)
     {
-        if (!ReferenceEquals(_poll, poll))
-        {
-            return;
-        }
         _poll = null;
         int dataFragments = families[poll.Place.Family];
         (uint Slot, long ReservedNanos)[] dead = [.. poll.Asked.Where(i => poll.VotesFor(i) >= witnesses)
@@ -130,16 +140,36 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
         });
     }
 
-    /// <summary>On another thread. The index comes last, because writing it may need space.</summary>
+    /// <summary>
+    /// On another thread. This replica's own state may still name a fragment, so one that is listed and gone would look
+    /// like damage: it is unlisted first. But writing the index may need the space that the drop frees.
+    /// </summary>
     private void Drop((uint Slot, long ReservedNanos)[] dead, int dataFragments)
     {
-        bool[] isDropped = [.. dead.Select(one => files.DropDead(one.Slot, dataFragments, one.ReservedNanos))];
-        foreach ((int i, (uint slot, long reservedNanos)) in dead.Index())
+        try
         {
-            IndexEntry entry = index.Read(dataFragments, slot, 1)[0];
-            if (entry.ReservedNanos == reservedNanos)
+            Array.ForEach(dead, Unlist);
+        }
+        catch (IOException)
+        {
+            // Repeated below.
+        }
+        bool[] isDropped = [.. dead.Select(one => files.DropDead(one.Slot, dataFragments, one.ReservedNanos))];
+        foreach ((int i, (uint Slot, long ReservedNanos) fragment) in dead.Index())
+        {
+            Unlist(fragment);
+            if (isDropped[i])
             {
-                index.Replace(dataFragments, slot, entry, isDropped[i] ? default : IndexEntry.Unverified);
+                index.Replace(dataFragments, fragment.Slot, IndexEntry.Unverified, default);
+            }
+        }
+
+        void Unlist((uint Slot, long ReservedNanos) fragment)
+        {
+            IndexEntry entry = index.Read(dataFragments, fragment.Slot, 1)[0];
+            if (entry.ReservedNanos == fragment.ReservedNanos)
+            {
+                index.Replace(dataFragments, fragment.Slot, entry, IndexEntry.Unverified);
             }
         }
     }
@@ -154,6 +184,9 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
     {
         /// <summary>By replica, a bit for each slot.</summary>
         public Dictionary<int, ulong> Answers { get; } = [];
+
+        /// <summary>A bit for each replica.</summary>
+        public ulong Answered => Answers.Keys.Aggregate(0UL, (bits, replica) => bits | ChunkPort.BitOf(replica));
 
         /// <summary>The slots that have fragments, counted from the first.</summary>
         public IEnumerable<int> Asked =>

@@ -50,7 +50,7 @@ internal sealed class FragmentServer(ChunkPort port, IAgreedSlots slots, Fragmen
         {
             return fetch.Sender < port.Replicas ? ReadSeed(fetch) : null;
         }
-        // A listed fragment was synced, and no dropping has begun while the state names it.
+        // A listed fragment was synced, and only eviction drops one that the state names: it unlists first.
         bool isWhole = state.Use == SlotUse.Attached && state.Chunk.Digest == fetch.Digest
             && index.Read(fetch.DataFragments, fetch.Slot, 1)[0] == IndexEntry.Of(state);
         if (files.Read(fetch) is not { } answer)
