@@ -34,17 +34,18 @@ def open_keyring(ring, mark, recovery):
     """Returns the keys by number, or None if the keyring is for another recovery key."""
     private = ec.derive_private_key(int.from_bytes(derive(recovery, b"recovery", 32), "big") % 2**255, ec.SECP256R1())
     public = private.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
-    require(ring[0] == 1, "unknown keyring format")
-    if ring[8:73] != public:
+    require(ring[0] in (1, 2), "unknown keyring format")
+    count, first, rest = ring[1], ring[8:73], ring[73 + 48 * (ring[1] - 1):]
+    present, rest = (rest[:65], rest[65:]) if ring[0] == 2 else (first, rest)
+    if present != public:
         return None
-    count, rest = ring[1], ring[73 + 48 * (ring[1] - 1):]
     shared = private.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), rest[:65]))
     wrapping = HKDF(hashes.SHA256(), 64, None, b"bfs grant\0" + rest[:65] + public).derive(shared)
     keys = {count: AESSIV(wrapping).decrypt(rest[65:113], [b"key"])}
     require(hmac.digest(derive(keys[count], b"keyring", 32), ring[:-32], "sha256") == ring[-32:], "forged keyring")
     for k in range(count, 1, -1):
         keys[k - 1] = AESSIV(derive(keys[k], b"previous", 64)).decrypt(ring[73 + 48 * (k - 2):][:48], [b"key"])
-    require(mark == derive(keys[1], b"identity", 11, public) + b"\0", "the keyring is not this directory's")
+    require(mark == derive(keys[1], b"identity", 11, first) + b"\0", "the keyring is not this directory's")
     return keys
 
 

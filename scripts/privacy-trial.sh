@@ -116,13 +116,16 @@ mv "$drive/tree" "$private/"
 before=$(run_bfs encryption list "$private")
 refused "no client" run_bfs encryption grant "$private" nobody
 refused "not the one given" run_bfs encryption grant "$private" 1025 --fingerprint 0000
+refused "needs --fingerprint" run_bfs encryption grant "$private" 1025 </dev/null
+refused "Operation not permitted" mv "$private/large" "$drive/"
 refused "is not the recovery key" run_bfs encryption unlock "$other/private" <<<"$wrong_key"
 refused "mistyped" run_bfs encryption unlock "$other/private" <<<"$(tr A-Z B-ZA <<<"$key")"
 refused "Required key not available" touch "$other/private/new"
 [ "$(run_bfs encryption list "$private")" = "$before" ] || die "a mistake has changed the grants"
 say "mistakes are refused, and change nothing"
 
-run_bfs encryption grant "$private" 1025 </dev/null >/dev/null
+fingerprint=$(run_bfs encryption list "$other/private" | grep -oEm1 '([0-9a-f]{4}-){4}[0-9a-f]{4}' || true)
+run_bfs encryption grant "$private" 1025 --fingerprint "$fingerprint" >/dev/null
 sqlite3 "$private/rows.db" 'create table rows (text)'
 writers=()
 for place in "$drive" "$other" "$drive" "$other" "$drive" "$other"; do
@@ -146,6 +149,12 @@ reads "$private"
 run_bfs encryption unlock "$other/private" <<<"$key" >/dev/null
 reads "$other/private"
 say "the files outlast a revocation, a rewrite and a restore, and the recovery key opens them"
+
+leaked=$key
+key=$(run_bfs encryption rotate "$private" --recovery-key 2>/dev/null)
+refused "is not the recovery key" run_bfs encryption unlock "$other/private" <<<"$leaked"
+reads "$other/private"
+say "a new recovery key replaces the first"
 
 sync "$drive"
 run_bfs status --wait 60 >/dev/null

@@ -51,6 +51,7 @@ public sealed class Relay : IDisposable
         {
             Rights = options.Rights,
             Key = options.Key,
+            Pins = options.Pins,
             SilenceSeconds = options.SilenceSeconds,
             ChangeStore = options.ChangeStore,
             RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
@@ -290,6 +291,8 @@ public sealed class Relay : IDisposable
             Errno.EAGAIN => "the replicas have not taken all changes that an earlier mount saved; mount again",
             Errno.ENOTDIR => $"the drive has no directory {MountedPath}; make it first. Symbolic links do not count",
             Errno.ENOKEY => $"{MountedPath} is below an encrypted directory, for which this client has no grant",
+            Errno.EXDEV => $"an encrypted directory at or above /{MountedPath.TrimStart('/')} was replaced, or has "
+                + "lost a key. If that is intended, run \"bfs encryption accept\" with its path",
             Errno.EPERM => $"you may not search the directories above {MountedPath} on the drive",
             Errno.EACCES => "the replicas refuse this client: it was revoked, or its key is another one's (bfs client "
                 + "list, on the administrator's machine)",

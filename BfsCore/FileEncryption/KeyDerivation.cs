@@ -14,14 +14,26 @@ internal static class KeyDerivation
         return derived;
     }
 
-    /// <summary>A P-256 key, for agreement only.</summary>
+    /// <summary>A P-256 key.</summary>
     public static KeySigner Pair(ReadOnlySpan<byte> key, ReadOnlySpan<byte> label)
+    {
+        using ECDiffieHellman pair = P256.Agreement(PrivateHalf(key, label));
+        return new KeySigner(pair.ExportParameters(includePrivateParameters: true), nextCounter: () => 0);
+    }
+
+    /// <summary>A signature by <see cref="Pair"/>. It is deterministic, so that simulations repeat.</summary>
+    public static byte[] Sign(ReadOnlySpan<byte> key, ReadOnlySpan<byte> label, byte[] message)
+    {
+        using ManagedEcdsa signer = new();
+        signer.ImportParameters(PrivateHalf(key, label));
+        return signer.SignHash(SHA256.HashData(message));
+    }
+
+    private static ECParameters PrivateHalf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> label)
     {
         byte[] scalar = Derive(key, label, 32);
         // So it is below the order of the group.
         scalar[0] &= 0x7f;
-        using ECDiffieHellman pair =
-            P256.Agreement(new ECParameters { Curve = ECCurve.NamedCurves.nistP256, D = scalar });
-        return new KeySigner(pair.ExportParameters(includePrivateParameters: true), nextCounter: () => 0);
+        return new ECParameters { Curve = ECCurve.NamedCurves.nistP256, D = scalar };
     }
 }

@@ -22,6 +22,8 @@ internal sealed class Keyring
 
     private static ReadOnlySpan<byte> Associated => "key"u8;
 
+    private static ReadOnlySpan<byte> Agreement => "agreement"u8;
+
     /// <returns>Null if it is malformed. Only opening it shows whether it is authentic.</returns>
     public static Keyring? Parse(ReadOnlySpan<byte> bytes) =>
         new KeyringLayout(bytes).IsWellFormed ? new Keyring(bytes.ToArray()) : null;
@@ -32,16 +34,24 @@ internal sealed class Keyring
     /// <param name="clients">Their public keys, which must be valid, as in the other methods.</param>
     public static Keyring Create(DirectoryKey first, ReadOnlySpan<byte> recoveryPublicKey,
         IEnumerable<byte[]> clients) =>
-        Build(first, serial: 1, history: recoveryPublicKey, keptGrants: [], clients);
+        Build(first, serial: 1, history: recoveryPublicKey, recoveryPublicKey, keptGrants: [], clients);
 
     public bool Grants(ReadOnlySpan<byte> publicKey) => Layout.Find(FingerprintOf(publicKey)) >= 0;
 
     public Keyring WithGrant(KeyChain keys, byte[] client) =>
-        Build(keys.Newest, Layout.Serial + 1, Layout.History, Layout.AllGrants, [client]);
+        Build(keys.Newest, Layout.Serial + 1, Layout.History, Layout.RecoveryPublicKey, Layout.AllGrants, [client]);
 
     /// <summary>Adds a key, which only these clients and the recovery key get.</summary>
-    public Keyring WithKey(KeyChain keys, DirectoryKey next, IEnumerable<byte[]> clients) => Build(next,
-        Layout.Serial + 1, [.. Layout.History, .. Wrap(CipherOfPrevious(next), keys.Newest)], keptGrants: [], clients);
+    /// <param name="recoveryPublicKey">Replaces the recovery key, unless it is null.</param>
+    public Keyring WithKey(KeyChain keys, DirectoryKey next, IEnumerable<byte[]> clients,
+        byte[]? recoveryPublicKey = null) =>
+        Build(next, Layout.Serial + 1, [.. Layout.History, .. Wrap(CipherOfPrevious(next), keys.Newest)],
+            recoveryPublicKey ?? Layout.RecoveryPublicKey, keptGrants: [], clients);
+
+    /// <summary>The arguments of SetKeyring that follow the root's handle.</summary>
+    /// <param name="present">The newest key of the keyring that this replaces; for a new root, its first key.</param>
+    public byte[] ToArguments(FileHandle root, in EncryptionMark mark, DirectoryKey present) =>
+        [.. mark.ToArchive(), .. _bytes, .. KeyDerivation.Sign(present.Secret, Agreement, Layout.SignedFor(root))];
 
     /// <returns>Null unless the client has a grant, and the keyring is authentic and belongs to this root.</returns>
     public KeyChain? Open(in EncryptionMark root, ReadOnlySpan<byte> publicKey, ISigner client) =>
@@ -55,20 +65,22 @@ internal sealed class Keyring
         return Open(root, pair.PublicKey, pair, Layout.WrappedForRecovery);
     }
 
-    /// <summary>Whether a holder of these keys, and no earlier one, has made it.</summary>
+    /// <summary>True if the MAC verifies under the newest of these keys, which revoked clients lack.</summary>
     public bool IsAuthentic(KeyChain keys) => keys.Count == Layout.Keys
         && CryptographicOperations.FixedTimeEquals(MacOf(keys.Newest, Layout.Authenticated), Layout.Mac);
 
     private static Keyring Build(DirectoryKey newest, uint serial, ReadOnlySpan<byte> history,
-        ReadOnlySpan<byte> keptGrants, IEnumerable<byte[]> clients)
+        ReadOnlySpan<byte> recovery, ReadOnlySpan<byte> keptGrants, IEnumerable<byte[]> clients)
     {
-        using KeySigner agreement = KeyDerivation.Pair(newest.Secret, "agreement"u8);
+        using KeySigner agreement = KeyDerivation.Pair(newest.Secret, Agreement);
+        ReadOnlySpan<byte> laterRecovery = history.StartsWith(recovery) ? [] : recovery;
+        byte format = laterRecovery.IsEmpty ? KeyringLayout.Format : KeyringLayout.FormatWithLaterRecovery;
         byte[] grants = [.. keptGrants, .. clients.SelectMany(client => FingerprintOf(client).Concat(WrapFor(client)))];
         byte[] authenticated =
         [
-            KeyringLayout.Format, (byte)newest.Number, (byte)(grants.Length / KeyringLayout.GrantBytes), 0,
-            .. BitConverter.GetBytes(serial), .. history, .. agreement.PublicKey,
-            .. WrapFor(history[..KeyringLayout.PointBytes]), .. grants,
+            format, (byte)newest.Number, (byte)(grants.Length / KeyringLayout.GrantBytes), 0,
+            .. BitConverter.GetBytes(serial), .. history, .. laterRecovery, .. agreement.PublicKey,
+            .. WrapFor(recovery), .. grants,
         ];
         return new Keyring([.. authenticated, .. MacOf(newest, authenticated)]);
 
@@ -119,7 +131,7 @@ internal sealed class Keyring
             keys[key.Number - 1] = key;
             key = Unwrap(CipherOfPrevious(key), layout.WrappedBefore(key.Number), key.Number - 1);
         }
-        if (key is null || !key.RootMark(layout.RecoveryPublicKey).IsAlike(root))
+        if (key is null || !key.RootMark(layout.FirstRecoveryPublicKey).IsAlike(root))
         {
             return null;
         }

@@ -143,6 +143,12 @@ public enum FileOp : ushort
 
     /// <summary>How many of the client's counted changes have executed. Since version 10.</summary>
     CountChanges = 53,
+
+    /// <summary>A directory's keyring, and the clients that it names. Since version 10, like the next.</summary>
+    GetGrants = 54,
+
+    /// <summary>The encrypted directories that have a grant for a key.</summary>
+    FindGrants = 55,
 }
 
 /// <summary>The subject of a SetQuota.</summary>

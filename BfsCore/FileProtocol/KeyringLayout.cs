@@ -9,12 +9,17 @@ namespace BfsCore.FileProtocol;
 internal readonly ref struct KeyringLayout(ReadOnlySpan<byte> bytes)
 {
     public const byte Format = 1;
+
+    /// <summary>The format of a keyring whose recovery key was replaced. The new one follows the history.</summary>
+    public const byte FormatWithLaterRecovery = 2;
+
     public const int HeaderBytes = 8;
     public const int PointBytes = 65;
     public const int WrappedBytes = 48;
     public const int FingerprintBytes = 16;
     public const int GrantBytes = FingerprintBytes + WrappedBytes;
     public const int MacBytes = 32;
+    public const int SignatureBytes = 64;
 
     /// <summary>
     /// Keys and grants together, so that a keyring fits the block of extended attributes. A revocation replaces a grant
@@ -27,8 +32,13 @@ internal readonly ref struct KeyringLayout(ReadOnlySpan<byte> bytes)
     /// <summary>The extended attribute of the root that holds it. No listing shows it.</summary>
     public static ReadOnlySpan<byte> AttributeName => "system.bfs.keyring"u8;
 
-    public bool IsWellFormed => _bytes.Length > HeaderBytes && _bytes[0] == Format && _bytes[3] == 0 && Keys > 0
-        && Keys + Grants <= MaxEntries && _bytes.Length == SizeOf(Keys, Grants);
+    public ReadOnlySpan<byte> Bytes => _bytes;
+
+    public bool IsWellFormed => _bytes.Length > HeaderBytes && _bytes[0] is Format or FormatWithLaterRecovery
+        && _bytes[3] == 0 && Keys > 0 && Keys + Grants <= MaxEntries
+        && _bytes.Length == AgreementAt + PointBytes + WrappedBytes + (Grants * GrantBytes) + MacBytes;
+
+    public bool HasLaterRecovery => _bytes[0] == FormatWithLaterRecovery;
 
     public int Keys => _bytes[1];
 
@@ -36,11 +46,16 @@ internal readonly ref struct KeyringLayout(ReadOnlySpan<byte> bytes)
 
     public uint Serial => BinaryPrimitives.ReadUInt32LittleEndian(_bytes[4..]);
 
-    /// <summary>The recovery key's public key and the wrapped earlier keys, to which changes may only append.</summary>
-    public ReadOnlySpan<byte> History => _bytes[HeaderBytes..AgreementAt];
+    /// <summary>The first recovery key's public key and the wrapped earlier keys. Changes only append to it.</summary>
+    public ReadOnlySpan<byte> History => HistoryOf(Keys);
 
-    public ReadOnlySpan<byte> RecoveryPublicKey => History[..PointBytes];
+    /// <summary>A part of the root's identity.</summary>
+    public ReadOnlySpan<byte> FirstRecoveryPublicKey => History[..PointBytes];
 
+    public ReadOnlySpan<byte> RecoveryPublicKey =>
+        HasLaterRecovery ? _bytes.Slice(HeaderBytes + History.Length, PointBytes) : FirstRecoveryPublicKey;
+
+    /// <summary>Its private half derives from the newest key. It wraps that key, and signs the next keyring.</summary>
     public ReadOnlySpan<byte> AgreementPublicKey => _bytes.Slice(AgreementAt, PointBytes);
 
     public ReadOnlySpan<byte> WrappedForRecovery => _bytes.Slice(AgreementAt + PointBytes, WrappedBytes);
@@ -51,10 +66,14 @@ internal readonly ref struct KeyringLayout(ReadOnlySpan<byte> bytes)
 
     public ReadOnlySpan<byte> Mac => _bytes[^MacBytes..];
 
-    private int AgreementAt => HeaderBytes + PointBytes + ((Keys - 1) * WrappedBytes);
+    private int AgreementAt => HeaderBytes + HistoryBytes(Keys) + (HasLaterRecovery ? PointBytes : 0);
 
-    public static int SizeOf(int keys, int grants) =>
-        HeaderBytes + (2 * PointBytes) + (keys * WrappedBytes) + (grants * GrantBytes) + MacBytes;
+    /// <summary>What a holder of the key signs in order to give this keyring to a directory.</summary>
+    public byte[] SignedFor(FileHandle root) =>
+        [.. "bfs keyring"u8, 0, .. BitConverter.GetBytes(root.Packed), .. _bytes];
+
+    /// <summary>The history as it was when the keyring had this many keys.</summary>
+    public ReadOnlySpan<byte> HistoryOf(int keys) => _bytes.Slice(HeaderBytes, HistoryBytes(keys));
 
     /// <summary>The key before this one, wrapped under it.</summary>
     public ReadOnlySpan<byte> WrappedBefore(int key) =>
@@ -80,4 +99,6 @@ internal readonly ref struct KeyringLayout(ReadOnlySpan<byte> bytes)
 
     /// <summary>Whether it may replace another keyring, or a missing one.</summary>
     public bool Continues(KeyringLayout earlier) => !earlier.IsWellFormed || History.StartsWith(earlier.History);
+
+    private static int HistoryBytes(int keys) => PointBytes + ((keys - 1) * WrappedBytes);
 }

@@ -11,7 +11,7 @@ internal enum RestoreOptions : byte
     /// <summary>The restore ends after its plan.</summary>
     DryRun = 1,
 
-    /// <summary>It begins although it may not fit, or makes an encrypted directory plain.</summary>
+    /// <summary>It begins although it may not fit, or takes an encrypted directory from its path.</summary>
     Force = 2,
 
     /// <summary>A path that the snapshot lacks is removed, not refused.</summary>
@@ -30,6 +30,9 @@ internal enum RestoreNoteKind : byte
 
     /// <summary>The directory's quota is exceeded after the restore.</summary>
     OverQuota = 3,
+
+    /// <summary>The encrypted directory has the snapshot's grants, because its later ones are not known.</summary>
+    EarlierGrants = 4,
 }
 
 /// <param name="Path">From the drive's root, without a leading slash; a long one loses its beginning.</param>

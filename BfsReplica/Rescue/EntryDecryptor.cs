@@ -1,6 +1,7 @@
 using System.Text;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
+using BfsReplica.Offline;
 using BfsReplica.Snfsd;
 
 namespace BfsReplica.Rescue;
@@ -9,8 +10,9 @@ namespace BfsReplica.Rescue;
 /// Decrypts the entries of the encrypted directories that recovery keys open. Other encrypted entries get their marks,
 /// so that they can be decrypted later (docs/internals/encryption.md, "Marks").
 /// </summary>
+/// <param name="live">Has the last keyrings, which open a snapshot after its recovery key was replaced.</param>
 /// <param name="onProblem">Is told what the last entry lacks.</param>
-internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Action<string> onProblem)
+internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Volume live, Action<string> onProblem)
 {
     private readonly Dictionary<uint, KeyChain> _keys = [];
     private readonly HashSet<RecoveryKey> _used = [];
@@ -66,7 +68,7 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
         var keyring = Keyring.Parse(root.Xattrs.FirstOrDefault(attribute => IsKeyring(attribute.Name)).Value);
         foreach (RecoveryKey recovery in recoveryKeys)
         {
-            if (keyring?.Open(mark, recovery) is { } keys)
+            if ((keyring?.Open(mark, recovery) ?? SuccessorOf(keyring, mark)?.Open(mark, recovery)) is { } keys)
             {
                 _used.Add(recovery);
                 return _keys[mark.Keyring] = keys;
@@ -76,6 +78,19 @@ internal sealed class EntryDecryptor(IReadOnlyList<RecoveryKey> recoveryKeys, Ac
         Notes.Add($"{PrintableName.OfPath(root.Path)} is encrypted, and stays so in the archive; --decrypt takes its "
             + "recovery key");
         return null;
+    }
+
+    /// <param name="keyring">Null if it is damaged; the copy in the table then takes its place.</param>
+    private Keyring? SuccessorOf(Keyring? keyring, in EncryptionMark mark)
+    {
+        try
+        {
+            return Keyring.Parse(live.Keyrings.Successor(mark, keyring is null ? default : keyring.Layout).Bytes);
+        }
+        catch (Exception e) when (DriveView.IsOfInvalidStructure(e))
+        {
+            return null;
+        }
     }
 
     /// <summary>Gives an entry the path that its directories have in the archive, and its own plain name.</summary>

@@ -4,8 +4,8 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// Work that no client waits for, in bounded steps that the replicas request themselves: freeing deferred blocks
-/// and expired files, cleaning up after ended sessions, aging locks and reservations, the scans for quotas and for the
-/// parents of files, and snapshots.
+/// and expired files, cleaning up after ended sessions, aging locks and reservations, the scans for quotas, keyrings
+/// and the parents of files, and snapshots.
 /// </summary>
 internal sealed class BackgroundWork(Volume volume, MutationScope mutation, BlockReclaimer blocks,
     InodeReclaimer inodes, EndedSessions ended, LockOperations locks, QuotaUsage usage, QuotaScan quotaScan,
@@ -14,13 +14,14 @@ internal sealed class BackgroundWork(Volume volume, MutationScope mutation, Bloc
 {
     /// <summary>Whether there is work that follows from the state alone.</summary>
     public bool IsPending => blocks.HasDeferred || quotaScan.IsDue || volume.Super.Snapshots.IsPending || deleter.IsDue
-        || restorer.IsDue || volume.CanAddInodes;
+        || restorer.IsDue || volume.CanAddInodes || KeyringScan.IsDue(volume);
 
     /// <summary>Also considers work that depends on the list of clients, or on the clock.</summary>
     public bool IsPendingIn(in ExecutionContext context) => !volume.Super.IsSealed && (
         IsPending || ended.NeedsCleanUp(context) || IsParentScanDue(context) || scheduler.IsDue(context.ClockNanos)
         || restorer.IsRetryDue(context.ClockNanos) || locks.IsClockDue(context.Version, context.ClockNanos)
-        || inodes.IsExpiryDue(context.Version, context.ClockNanos) || reservations.IsExpiryDue(context.ClockNanos));
+        || inodes.IsExpiryDue(context.Version, context.ClockNanos) || reservations.IsExpiryDue(context.ClockNanos)
+        || KeyringScan.IsToBegin(volume, context.Version));
 
     public void Step(in ExecutionContext context)
     {
@@ -32,6 +33,7 @@ internal sealed class BackgroundWork(Volume volume, MutationScope mutation, Bloc
         reservations.Step(context.ClockNanos);
         usage.Settle();
         quotaScan.Step();
+        KeyringScan.Step(volume);
         if (IsParentScanDue(context))
         {
             parents.Scan();

@@ -13,6 +13,7 @@ namespace BfsReplica.Snfsd;
 public sealed class FileService(ClusterConfig config) : IService, ISessionState, IChunkTable
 {
     private readonly WorkBudget _budget = new();
+    private readonly ClientFingerprints _fingerprints = new();
     private QuotaUsage _usage = null!;
     private RequestExecutor _requests = null!;
     private BackgroundWork _background = null!;
@@ -155,7 +156,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
         : SnapshotListing.Of(Volume, Directories, first: 0, SnapshotCatalog.MaxCount,
             Volume.Super.Snapshots.Age.NanosAt(clockNanos));
 
-    DriveFacts ISessionState.ReadFacts() => FactReader.Read(Volume, Quotas);
+    DriveFacts ISessionState.ReadFacts(IReadOnlyList<ClientInfo> clients) =>
+        FactReader.Read(Volume, Quotas, _fingerprints.Of(clients));
 
     private void Begin(in ExecutionContext context)
     {
@@ -224,7 +226,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState,
             new ChunkOperations(volume, handles, space, content, scope, reservations, conflicts, HolderBlocks),
             new CloneOperation(volume, handles, content, scope, conflicts),
             new BlockOperation(volume, handles, content, scope, attributes, new BlockTurns(volume, space)),
-            new KeyOperations(volume, handles, xattrs, times));
+            new KeyOperations(volume, handles, space, xattrs, times, _fingerprints),
+            new GrantReads(volume, directories, handles, _fingerprints));
 
         var mutation = new MutationScope(volume, parents, _usage, times, reclaimer, blocks, _budget);
         var requests = new RequestExecutor(config, volume, handles, delegation, conflicts, mutation, router,

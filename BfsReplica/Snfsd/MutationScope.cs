@@ -9,6 +9,7 @@ internal sealed class MutationScope(Volume volume, FileParents parents, QuotaUsa
     {
         volume.Upgrade();
         parents.Upgrade();
+        KeyringScan.Begin(volume);
         usage.Track();
     }
 

@@ -9,7 +9,7 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
     RenameOperation renames, XattrOperations xattrs, LockOperations locks, DelegationOperations delegation,
     SessionOperations sessions, QuotaOperations quotas, SnapshotOperations snapshots, ChunkOperations chunks,
     CloneOperation clones,
-    BlockOperation blocks, KeyOperations keys)
+    BlockOperation blocks, KeyOperations keys, GrantReads grants)
 {
     /// <summary>Builds of earlier versions treat an operation that they do not know as a mutation.</summary>
     public bool IsKnownReadOnly(FileOp op) => op switch
@@ -18,8 +18,21 @@ internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOper
         FileOp.GetSnapshots => volume.Has(Feature.Snapshots),
         FileOp.Seek => volume.Has(Feature.Seek),
         FileOp.MapChunks or FileOp.ReadMasked => volume.Has(Feature.Chunks),
+        FileOp.GetGrants or FileOp.FindGrants => volume.Has(Feature.LastingKeyrings),
         _ => ReadRouter.IsReadOnly(op),
     };
+
+    /// <summary>
+    /// For an unordered request, or one that <see cref="IsKnownReadOnly"/>. No log has the former, so they can read
+    /// grants while a faulty replica holds the cluster at an earlier version.
+    /// </summary>
+    public Errno Read(FileOp op, ref WireReader reader, scoped in Caller caller, ResultPages? pages,
+        ref WireWriter body) => op switch
+        {
+            FileOp.GetGrants => grants.Get(ref reader, caller, ref body),
+            FileOp.FindGrants => grants.Find(ref reader, caller, ref body),
+            _ => Route(op, ref reader, caller, pages, ref body),
+        };
 
     public Errno Route(FileOp op, ref WireReader reader, scoped in Caller caller, ResultPages? pages,
         ref WireWriter body) => op switch

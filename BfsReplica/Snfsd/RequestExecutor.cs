@@ -89,7 +89,8 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
     {
         // Builds of earlier versions admit what they do not know as a mutation.
         bool isRead = ReadRouter.IsReadOnly(op)
-            && (op is not (FileOp.MapChunks or FileOp.ReadMasked) || volume.Has(Feature.Chunks));
+            && (op is not (FileOp.MapChunks or FileOp.ReadMasked) || volume.Has(Feature.Chunks))
+            && (op is not (FileOp.GetGrants or FileOp.FindGrants) || context.ReadOnly || router.IsKnownReadOnly(op));
         if (!delegation.Admits(op, reader, caller, isOrdered: !context.ReadOnly, isRead))
         {
             return Errno.EDELEGATED;
@@ -101,7 +102,7 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
         // A background sync leaves the drive's figures as its mount has cached them.
         bool onlyCounts = op == FileOp.CountChanges && reader.Remaining == 0 && ChangeCounts.Exist(volume);
         return context.ReadOnly || router.IsKnownReadOnly(op) || onlyCounts
-            ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
+            ? router.Read(op, ref reader, caller, context.ResultPages, ref body)
             : Mutate(op, ref reader, caller, context, ref body);
     }
 

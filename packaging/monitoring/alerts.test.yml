@@ -567,6 +567,22 @@ tests:
               remedy: Run bfs sessions to see its machine and the files, and mount there again or evict it.
       - {alertname: BfsSilentClientHoldsLocks, eval_time: 16m}
 
+  - name: BfsEncryptionKeysAtRisk
+    interval: 1m
+    input_series:
+      - series: 'bfs_health_check{check="encryption",job="bfs",instance="a"}'
+        values: 0 0 1x12 0x2
+    alert_rule_test:
+      - {alertname: BfsEncryptionKeysAtRisk, eval_time: 11m}
+      - alertname: BfsEncryptionKeysAtRisk
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bfs, instance: a, check: encryption}
+            exp_annotations:
+              summary: A former client has the newest key of an encrypted directory, or no client has.
+              remedy: Run bfs encryption list, and then bfs encryption rotate or unlock.
+      - {alertname: BfsEncryptionKeysAtRisk, eval_time: 16m}
+
   - name: BfsDriveSealed
     interval: 1m
     input_series:

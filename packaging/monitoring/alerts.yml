@@ -251,6 +251,14 @@ groups:
           summary: Client {{ $labels.client }} is dead or cut off, and still holds file locks.
           remedy: Run bfs sessions to see its machine and the files, and mount there again or evict it.
 
+      - alert: BfsEncryptionKeysAtRisk
+        expr: bfs_health_check{check="encryption"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A former client has the newest key of an encrypted directory, or no client has.
+          remedy: Run bfs encryption list, and then bfs encryption rotate or unlock.
+
       - alert: BfsDriveSealed
         expr: bfs_health_check{check="seal"} > 0
         for: 10m

@@ -85,7 +85,7 @@ public sealed partial class ClientPlaceTests : ClusterTest
             Bfs(["mount", drive, .. home]);
             Assert.Equal($"{i}\n", Cluster.Work(drive, $"echo {i} >> log; sync log; wc -l < log"));
             Bfs(["unmount", drive, .. home]);
-            Bfs("client", "revoke", $"{Limits.FirstClientId + 1}");
+            Bfs("client", "revoke", $"{Limits.FirstClientId + 1}", "--keep-invitation");
             used.Add(Cluster.Status().GetProperty("usage").GetProperty("usedBytes").GetInt64());
         }
 
@@ -93,6 +93,19 @@ public sealed partial class ClientPlaceTests : ClusterTest
         Assert.DoesNotContain(Cluster.Config.Changes, change => change.AdmitsClient);
         Assert.Contains("used already", Cluster.Bfs("join", invitation, "--cluster", Cluster.PathOf("late")).Error);
         Assert.Contains("revoked", Cluster.Bfs("mount", drive, "--cluster", Cluster.PathOf("runner1")).Error);
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void A_revoked_guest_cannot_join_again_with_its_invitation()
+    {
+        Cluster.Start("--size", "64M");
+        string[] join = ["join", Invite("--name", "runner", "--uses", "5"), "--cluster", Cluster.PathOf("runner")];
+        Bfs(join);
+
+        Assert.Contains("withdrew its invitation", Bfs("client", "revoke", $"{Cluster.Config.Clients[^1].Id.Value}"));
+
+        Assert.Contains("withdrawn", Cluster.Bfs(join).Error);
     }
 
     private string Invite(params string[] terms) => Invitation().Match(Bfs(["client", "invite", .. terms])).Value;

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Commands.Encrypting;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
@@ -42,6 +43,8 @@ internal static class ClientCommands
             Func<ClientInfo?, MemberChange> draftFor = terms.In(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             MemberChange draft = draftFor(new FreePlaces(directory, changes).ForClient());
+            guard.In(parsed).Accept(
+                new DriveEncryption(directory, changes.Members).RisksOfConfinement(draft.Subdirectory));
             var place = new ClientId(draft.Principal);
             if (ClientNames.Clash(changes.Members, draft.Name, place, changes.NowNanos) is { } clash)
             {
@@ -109,12 +112,12 @@ internal static class ClientCommands
     private static Command Revoke()
     {
         Argument<string> client = new("CLIENT") { Description = "The client's name or number, as in bfs client list" };
+        Option<bool> keep = new("--keep-invitation") { Description = "Leave the invitation that it joined with open" };
         GuardOptions guard = new();
-        Command command = new Command("revoke", "Take the drive away from a client: its programs get \"Permission "
-            + "denied\" at once. That cannot be undone; add another client instead. For the keys of encrypted "
-            + "directories, also run \"bfs encryption revoke\".")
+        Command command = new Command("revoke", "Take the drive away from a client for good: its programs get "
+            + "\"Permission denied\" at once. Its invitation is withdrawn, and its encrypted directories get new keys.")
         {
-            client, guard, Cli.ClusterOption(),
+            client, keep, guard, Cli.ClusterOption(),
         }.WithExamples("""
             bfs client revoke laptop --dry-run
             bfs client revoke 1027
@@ -128,8 +131,31 @@ internal static class ClientCommands
             {
                 throw new CommandException($"too few replicas say who client {id.Value} is by now: see bfs status");
             }
-            changes.Report(changes.Make(ChangeOf.Revocation(changes.Members, id)));
+            MemberChange revocation = ChangeOf.Revocation(changes.Members, id);
+            var grants = RevokedGrants.Guard(directory, changes.Members, revocation, guard.In(parsed));
+            MemberChange? invitation = OpenInvitationOf(changes, new ClientId(revocation.Principal));
+            if (invitation is not null && !parsed.GetValue(keep))
+            {
+                changes.Preceding = ChangeOf.Withdrawal(invitation.Principal);
+            }
+            if (changes.Make(revocation) is not { } made)
+            {
+                return;
+            }
+            changes.Report(made);
+            if (invitation is not null)
+            {
+                Output.Say(parsed.GetValue(keep) ? "its invitation stays open, so the machine can join again"
+                    : "withdrew its invitation, with which it could have joined again. Other clients that have used "
+                        + "it stay: see bfs client list");
+            }
+            grants?.Finish();
         });
         return command;
     }
+
+    /// <returns>Null unless the client has joined with an invitation that still admits machines.</returns>
+    private static MemberChange? OpenInvitationOf(MemberChanges changes, ClientId id) =>
+        changes.Members.Invitations.FirstOrDefault(open => open.Number == changes.Members.FindClient(id)?.Invitation
+            && !open.HasExpired(changes.NowNanos));
 }

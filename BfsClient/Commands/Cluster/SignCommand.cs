@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Commands.Encrypting;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Snapshots;
@@ -38,11 +39,17 @@ internal static class SignCommand
             {
                 Effects = change => SignedEffects.Before(directory, change),
             };
+            RevokedGrants? grants = !OperatingSystem.IsLinux() ? null
+                : RevokedGrants.Guard(directory, changes.Members, proposal[^1], guard.In(parsed));
             bool IsAgreed() => parsed.GetValue(yes) || Agrees(given is [] or ["-"]);
             foreach (MemberChange made in changes.Sign(proposal, IsAgreed))
             {
                 changes.Report(made);
                 SignedEffects.CheckAfter(directory, made);
+                if (made is { Kind: ChangeKind.Member, Revokes: true } && OperatingSystem.IsLinux())
+                {
+                    grants?.Finish();
+                }
                 if (made is { Kind: ChangeKind.Member, Revokes: false })
                 {
                     Output.Say("If the proposal was made without --public-key, its author has the key instead: "

@@ -2,8 +2,10 @@ using System.Diagnostics;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Rewriting;
 using BfsClient.Mount.Fuse;
+using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
+using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Encrypting;
 
@@ -11,17 +13,22 @@ namespace BfsClient.Commands.Encrypting;
 [SupportedOSPlatform("linux")]
 internal sealed class EncryptedDirectory : IDisposable
 {
+    public const string ImpostorText = "has taken the place of an encrypted directory, or has lost a key. If that is "
+        + "intended, run \"bfs encryption accept\" with the path in the mount's log";
+
     /// <summary>A new drive's replicas take a second to agree on a protocol version that has encryption.</summary>
     private static readonly TimeSpan s_agreeTime = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(50);
 
     private readonly EncryptionControl _control;
+    private readonly string _typed;
 
     /// <exception cref="CommandException">It is no directory on a drive.</exception>
     public EncryptedDirectory(string path)
     {
         TreeEntry entry = new FileTree(path).Root;
         Path = entry.Path;
+        _typed = path;
         if (entry.Type != ModeBits.Directory)
         {
             throw new CommandException($"{Path} is not a directory");
@@ -51,6 +58,7 @@ internal sealed class EncryptedDirectory : IDisposable
         Errno.ENOSPC => $"there is no room for the keyring of {path}: the drive is full, or the directory's ACLs and "
             + "extended attributes are too large",
         Errno.EAGAIN => $"another machine has just changed the grants of {path}; run this again",
+        Errno.EBUSY => $"a restore is copying {path}; run this again when it has ended",
         Errno.EROFS => $"{path} is in a snapshot, or on a mount that is read-only",
         _ => $"{path}: {Native.ErrorText((int)error)}",
     });
@@ -61,11 +69,23 @@ internal sealed class EncryptedDirectory : IDisposable
     /// <exception cref="CommandException">The directory is not one that was encrypted.</exception>
     public Keyring RequireKeyring() => Report switch
     {
+        _ when Report.Has(EncryptionState.Impostor) => throw new CommandException($"{Path} {ImpostorText}"),
         { State: EncryptionState.Plain } => throw new CommandException($"{Path} is not encrypted"),
         _ when !Report.Has(EncryptionState.Root) => throw new CommandException(
             $"{Path} is below an encrypted directory; name that one (bfs encryption list)"),
-        _ => Report.Keyring ?? throw new CommandException($"the keyring of {Path} is damaged; restore a snapshot"),
+        _ => Report.Keyring
+            ?? throw new CommandException($"the keyring of {Path} is damaged; copy its files from .snapshots"),
     };
+
+    /// <exception cref="CommandException">This machine cannot change its keyring.</exception>
+    public Keyring RequireKeys()
+    {
+        Keyring keyring = RequireKeyring();
+        return Report.Has(EncryptionState.Unlocked) ? keyring : throw Refusal(Path, Errno.ENOKEY);
+    }
+
+    /// <inheritdoc cref="Grantees.MembersAt"/>
+    public ClusterConfig Members(ClusterDirectory cluster) => Grantees.MembersAt(_typed, cluster);
 
     public Outcome<byte[]> TryCall(uint command, ReadOnlySpan<byte> arguments)
     {

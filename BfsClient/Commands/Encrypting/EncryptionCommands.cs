@@ -17,11 +17,23 @@ internal static class EncryptionCommands
     public static Command Create() =>
         new("encryption", "Encrypt directories, so that replicas and administrators cannot read them")
         {
-            Enable(), GrantCommands.Grant(), GrantCommands.Revoke(), Unlock(), EncryptionList.Create(),
+            Enable(), GrantCommand.Create(), RotateCommand.Revoke(), RotateCommand.Rotate(), Unlock(),
+            AcceptCommand.Create(), EncryptionList.Create(),
         };
 
     public static Argument<string> DirectoryArgument() =>
         new("DIR") { Description = "The encrypted directory, on a mounted drive" };
+
+    /// <summary>Comes before its use: an interrupted call may take effect, and nothing shows the key again.</summary>
+    /// <returns>The pair of a new recovery key.</returns>
+    public static KeySigner PrintRecoveryKey()
+    {
+        CoreDumps.ExcludeMemory();
+        var recovery = RecoveryKey.Generate(new SystemEntropy());
+        Console.Out.WriteLine(recovery.ToText());
+        Console.Out.Flush();
+        return recovery.CreatePair();
+    }
 
     private static Command Enable()
     {
@@ -34,11 +46,12 @@ internal static class EncryptionCommands
         command.SetAction(parsed =>
         {
             using EncryptedDirectory directory = new(parsed.GetValue(path)!);
-            if (directory.Report.State != EncryptionState.Plain)
+            if (directory.Report.Has(EncryptionState.Encrypted))
             {
                 throw new CommandException($"{directory.Path} is encrypted already");
             }
-            if (!directory.IsEmpty)
+            // An impostor cannot be listed. The replicas check it too.
+            if (!directory.Report.Has(EncryptionState.Impostor) && !directory.IsEmpty)
             {
                 throw EncryptedDirectory.Refusal(directory.Path, Errno.ENOTEMPTY);
             }
@@ -47,18 +60,16 @@ internal static class EncryptionCommands
         return command;
     }
 
-    /// <summary>The key is printed first: an interrupted call may take effect, and nothing shows it again.</summary>
     private static void Encrypt(EncryptedDirectory directory)
     {
-        CoreDumps.ExcludeMemory();
-        var recovery = RecoveryKey.Generate(new SystemEntropy());
-        using KeySigner pair = recovery.CreatePair();
-        Console.Out.WriteLine(recovery.ToText());
-        Console.Out.Flush();
+        using KeySigner pair = PrintRecoveryKey();
         if (directory.TryCall(EncryptionCalls.Enable, pair.PublicKey) is { Failed: true } failure)
         {
-            throw new CommandException(EncryptedDirectory.Refusal(directory.Path, failure.Error).Message
-                + ". Unless \"bfs encryption list\" shows the directory, the recovery key is void");
+            string reason = failure.Error != Errno.EMLINK
+                ? EncryptedDirectory.Refusal(directory.Path, failure.Error).Message
+                : "the drive can have no more encrypted directories. Removed ones count while snapshots have them";
+            throw new CommandException(
+                $"{reason}. Unless \"bfs encryption list\" shows the directory, the recovery key is void");
         }
         Output.Warn($"encrypted {directory.Path}, with the identity {directory.Describe().Identity}. Its recovery key "
             + "is shown only once. Keep it off the drive and off the replicas: it opens the directory, and nothing "

@@ -58,7 +58,8 @@ internal static class EncryptionList
             }
             else if (members is not null && rows.Any(row => row.Grants.Any(grant => grant.Client is null)))
             {
-                Output.Warn("bfs: a former client has the newest key, until \"bfs encryption revoke DIR FINGERPRINT\"");
+                Output.Warn("bfs: a former client has the newest key, until the next write or \"bfs encryption "
+                    + "rotate DIR\"");
             }
         });
         return command;
@@ -80,7 +81,14 @@ internal static class EncryptionList
             {
                 return Descent.Directories;
             }
-            found.Add((directory.Path, report.Value));
+            if (report.Value.Has(EncryptionState.Impostor))
+            {
+                Output.Warn($"bfs: {directory.Path} {EncryptedDirectory.ImpostorText}");
+            }
+            if (report.Value.Has(EncryptionState.Encrypted))
+            {
+                found.Add((directory.Path, report.Value));
+            }
             return Descent.None;
         });
         return found;

@@ -36,6 +36,30 @@ internal static class Grantees
             .Select(fingerprint => new Grantee(fingerprint, byKey[Convert.ToHexString(fingerprint)].FirstOrDefault()))];
     }
 
+    /// <summary>The grants of all clients that have or had a name, or that of a number or a fingerprint.</summary>
+    /// <returns>None for a former client that has lost its grant already.</returns>
+    /// <exception cref="CommandException">It names no grant, or those of several present clients.</exception>
+    public static Grantee[] Named(Grantee[] all, ClusterConfig members, string name, string path)
+    {
+        if (Array.Find(all, grantee => IsFingerprint(name, grantee.FingerprintText)) is { } byFingerprint)
+        {
+            return [byFingerprint];
+        }
+        ClientInfo[] named = [.. members.Clients.Where(client => !client.PublicKey.IsEmpty
+            && (client.Name.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase)
+                || $"{client.Id.Value}" == name.Trim()))];
+        Grantee[] found = Array.FindAll(all, grantee => Array.Exists(named,
+            client => grantee.Fingerprint.SequenceEqual(Keyring.FingerprintOf(client.PublicKey.Span))));
+        if (found.Count(grantee => grantee.Client is not null) > 1)
+        {
+            throw Refusal("more than one");
+        }
+        return found.Length > 0 || Array.Exists(named, client => client.IsRevoked) ? found : throw Refusal("no");
+
+        CommandException Refusal(string howMany) => UsageError.Of($"{howMany} client \"{UserText.Of(name)}\" has a "
+            + $"grant for {path}; give a fingerprint of \"bfs encryption list\"");
+    }
+
     /// <summary>Ignores case, spaces and dashes.</summary>
     public static bool IsFingerprint(string typed, string fingerprint) =>
         string.Concat(typed.Where(char.IsLetterOrDigit))

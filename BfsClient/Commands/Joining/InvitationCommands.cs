@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
+using BfsClient.Commands.Encrypting;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
@@ -48,6 +49,8 @@ internal static class InvitationCommands
             var places = new FreePlaces(directory, changes);
             MemberChange draft = count == 1 ? draftFor(places.ForClient())
                 : draftFor(null) with { Principal = places.ForStandingInvitation(), Uses = count };
+            guard.In(parsed).Accept(
+                new DriveEncryption(directory, changes.Members).RisksOfConfinement(draft.Subdirectory));
             Invite(changes, draft, until, $"{(count == 1 ? "the" : "each")} machine that is to mount the drive");
             if (UnusedClientKeys.Advice(directory, changes.Members) is { } advice)
             {

@@ -34,6 +34,9 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
     /// <summary>A replaced machine's key stays an administrator's.</summary>
     public bool KeepsAdministrator { get; init; }
 
+    /// <summary>A draft that is signed together with the next change, and takes effect before it.</summary>
+    public MemberChange? Preceding { get; set; }
+
     /// <summary>How long to wait for the replicas' confirmation.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(20);
 
@@ -262,9 +265,15 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         }
         List<Step> steps = [];
         ClusterConfig before = Members;
-        foreach (MemberChange next in KeepsAdministrator ? [draft] : OperatorSeat.WithRetirement(Members, draft))
+        MemberChange[] drafts = KeepsAdministrator ? [draft] : OperatorSeat.WithRetirement(Members, draft);
+        foreach (MemberChange next in Preceding is null ? drafts : [Preceding, .. drafts])
         {
-            Digest basis = steps is [.., var previous] ? previous.Change.Id : before.Authority.Bases.Of(next);
+            Digest basis = before.Authority.Bases.Of(next);
+            if (steps is [.., var previous] && basis != Members.Authority.Bases.Of(next))
+            {
+                // Both have one subject, and the digest of the first changes with its number.
+                basis = previous.Change.Id;
+            }
             MemberChange change = (validUntilNanos == 0 ? next
                 : next with { ValidUntilNanos = validUntilNanos, Basis = basis }).ProposedTo(before);
             if (RefusalOf(before, change) is { } refusal)

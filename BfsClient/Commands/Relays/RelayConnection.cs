@@ -44,6 +44,7 @@ internal sealed class RelayConnection(ClusterDirectory directory, ClusterConfig 
             Rights = self.RootSquash || self.IsLimited || self.IsConfined ? self : null,
             SilenceSeconds = self.SilenceSeconds,
             ChangeStore = store,
+            Pins = new PinFiles(directory),
             Key = new(self.PublicKey.ToArray(), Signer) { BeforeUnlock = CoreDumps.ExcludeMemory },
         };
         return new Relay(invoker, Loop, options)

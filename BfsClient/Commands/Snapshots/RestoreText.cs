@@ -52,6 +52,8 @@ internal static class RestoreText
                     + "outside the restored path or its directory quota",
                 RestoreNoteKind.QuotaMissing => "comes back without its directory quota; see \"bfs quota set --help\"",
                 RestoreNoteKind.OverQuota => "is over its directory quota now; see \"bfs quota list\"",
+                RestoreNoteKind.EarlierGrants => "comes back with the grants of the snapshot's time. Check them with "
+                    + "\"bfs encryption list\", and run \"bfs encryption rotate\"",
                 _ => "does not come back as it was",
             };
         }

@@ -85,8 +85,13 @@ internal static class SnapshotErrors
         Errno.ENOTDIR => "a name above PATH is no directory now. Restore that name",
         Errno.EPERM => "the directory above PATH is immutable or append-only. Clear that flag with chattr, or restore "
             + "that directory",
-        Errno.EXDEV => "a directory was encrypted after the snapshot was taken, and would be plain again. Copy its "
-            + "files from .snapshots. Unless it is the drive's root, --force restores it all the same",
+        Errno.EXDEV => "a directory was encrypted or moved after the snapshot was taken, so its path would be plain "
+            + "or vacant again. Restore a smaller PATH, or copy the files from .snapshots. If the directory is within "
+            + "PATH, and not the drive's root, --force restores it all the same",
+        Errno.EEXIST => "an encrypted directory was moved out of PATH, and cannot exist twice. Move it back first, or "
+            + "copy the files from .snapshots into it",
+        Errno.ENOKEY => "an encrypted directory lacks keys that it has in the snapshot, so the files would be "
+            + "unreadable. Copy them from .snapshots, or remove the directory and restore it",
         _ => "the replicas have refused the restore; see \"bfs status\"",
     };
 

@@ -24,8 +24,8 @@ internal static class SnapshotRestoreCommand
         Option<bool> cancel = new("--cancel") { Description = "End the restore that is running, as Ctrl-C does" };
         Option<bool> force = new("--force")
         {
-            Description = "Begin although the files may not fit or an encrypted directory becomes plain, and remove a "
-                + "PATH that the snapshot lacks",
+            Description = "Begin although the files may not fit or an encrypted directory leaves its path, and "
+                + "remove a PATH that the snapshot lacks",
         };
         Option<bool> dryRun = new("--dry-run") { Description = "Show what would change and whether it fits" };
         Option<bool> yes = new("--yes", "-y") { Description = "Restore the whole drive without asking" };

@@ -64,8 +64,8 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         SpaceChecks.Inodes(this), SpaceChecks.Disks(this), ReplicaChecks.Clocks(this), ReplicaChecks.Recovery(this),
         SignatureCheck.Of(Config, LocalAdministrator),
         ReplicaChecks.Versions(this), ScrubCheck.Of(this), RedundancyCheck.Of(this), RebuildCheck.Of(this),
-        DriveChecks.Snapshots(Drive), DriveChecks.Quotas(Drive), ClientChecks.Clients(this),
-        ClientChecks.Mounts(Mounts, Unsent), DriveChecks.Seal(Drive),
+        DriveChecks.Snapshots(Drive), DriveChecks.Quotas(Drive), DriveChecks.Encryption(Drive),
+        ClientChecks.Clients(this), ClientChecks.Mounts(Mounts, Unsent), DriveChecks.Seal(Drive),
     ];
 
     public Redundancy Redundancy => new(this);

@@ -45,6 +45,30 @@ internal static class DriveChecks
             : $"{drive.Quotas} set; the fullest is at {drive.FullestQuotaPercent} %");
     }
 
+    public static HealthCheck Encryption(DriveState? drive)
+    {
+        var found = new Findings(CheckNames.Encryption);
+        if (drive?.Encryption is not { } facts)
+        {
+            return found.OrUnknown(drive is null ? Findings.TooFewReport
+                : "not known until the replicas have searched the drive, which needs protocol version 10");
+        }
+        if (facts.WithoutClients > 0)
+        {
+            found.Warn($"no client has a grant for {Directories(facts.WithoutClients)}",
+                "see which with bfs encryption list, and give its recovery key to bfs encryption unlock DIR");
+        }
+        if (facts.WithFormerClients > 0)
+        {
+            found.Warn($"a former client has the newest key of {Directories(facts.WithFormerClients)}",
+                "on a machine that has a grant, run bfs encryption rotate DIR and bfs rewrite DIR");
+        }
+        return found.Or(facts.Directories == 0 ? "no directory is encrypted"
+            : $"only present clients have the newest key of {Directories(facts.Directories)}");
+
+        static string Directories(long count) => $"{count} encrypted {(count == 1 ? "directory" : "directories")}";
+    }
+
     public static HealthCheck Seal(DriveState? drive)
     {
         var found = new Findings(CheckNames.Seal);

@@ -1,8 +1,9 @@
 using BfsCore.Hosting;
+using BfsCore.Hosting.Sessions;
 
 namespace BfsClient.Commands.Status;
 
-/// <summary>The drive's seal, snapshots and quotas, according to the replicas that are up to date.</summary>
+/// <summary>The drive's seal, snapshots, quotas and keyrings, according to the replicas that are up to date.</summary>
 /// <param name="NewestSnapshotAgeMicros">Null if there is no snapshot.</param>
 /// <param name="SnapshotPeriodMicros">The shortest period of the schedule; null without one.</param>
 /// <param name="SnapshotBytes">What deleting all snapshots would free.</param>
@@ -12,6 +13,9 @@ internal sealed record DriveState(bool IsSealed, long Snapshots, long? NewestSna
 {
     /// <summary>A snapshot waits for the mounts to write back, and a failed one is retried each minute.</summary>
     private const long GraceMicros = 5 * TimeSpan.MicrosecondsPerMinute;
+
+    /// <summary>Null while the replicas search an upgraded drive for encrypted directories.</summary>
+    public EncryptionFacts? Encryption { get; init; }
 
     /// <summary>A sealed drive takes none.</summary>
     public bool IsSnapshotOverdue => !IsSealed && SnapshotPeriodMicros is { } period
@@ -27,7 +31,11 @@ internal sealed record DriveState(bool IsSealed, long Snapshots, long? NewestSna
         }
         return new DriveState(isSealed != 0, Of(Figure.Snapshots) ?? 0, Of(Figure.NewestSnapshotAgeMicros),
             Of(Figure.SnapshotPeriodMicros), Of(Figure.SnapshotBytes) ?? 0, Of(Figure.Quotas) ?? 0,
-            Of(Figure.FullestQuotaPercent) ?? 0);
+            Of(Figure.FullestQuotaPercent) ?? 0)
+        {
+            Encryption = Of(Figure.EncryptedDirectories) is not { } directories ? null : new(directories,
+                Of(Figure.EncryptedWithFormerClients) ?? 0, Of(Figure.EncryptedWithoutClients) ?? 0),
+        };
 
         long? Of(Figure figure) => Agreed(claims, figure, status.Liars);
     }

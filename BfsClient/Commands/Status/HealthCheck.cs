@@ -45,6 +45,7 @@ internal static class CheckNames
     public const string Rebuilds = "rebuilds";
     public const string Snapshots = "snapshots";
     public const string Quotas = "quotas";
+    public const string Encryption = "encryption";
     public const string Clients = "clients";
     public const string Mounts = "mounts";
     public const string Seal = "seal";
@@ -53,6 +54,6 @@ internal static class CheckNames
     public static IReadOnlyList<string> All { get; } =
     [
         Quorum, Execution, Replicas, Tolerance, Misbehavior, Space, Inodes, Disks, Clocks, Recovery, Signatures,
-        Versions, Scrubbing, Redundancy, Rebuilds, Snapshots, Quotas, Clients, Mounts, Seal,
+        Versions, Scrubbing, Redundancy, Rebuilds, Snapshots, Quotas, Encryption, Clients, Mounts, Seal,
     ];
 }

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Async;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 
@@ -23,11 +24,20 @@ internal sealed class TreeRoot(FileHandle handle)
     public bool IsUnlocked => Keys?.Count == KeyCount;
 
     public bool IsRemoved { get; set; }
+
+    /// <summary>When the replicas last confirmed that no former client has the newest of <see cref="Keys"/>.</summary>
+    public CacheStamp Confirmed { get; set; } = CacheStamp.OnlyLeased(CacheStamp.NoLease, mutation: 0);
+
+    /// <summary>Set when the confirmation that is in progress ends; null if there is none.</summary>
+    public Latch? Confirming { get; set; }
+
+    /// <summary>Of the last keyring about which the log has warned.</summary>
+    public uint? ReportedSerial { get; set; }
 }
 
 /// <summary>
-/// An encrypted directory with all below it. It has a root in each snapshot, and a second live one if a restore has
-/// created it again after it was moved. A file does not say below which of them it is.
+/// An encrypted directory with all below it. It has a root in each snapshot, and may have a second live one
+/// if a restore before version 10 has created it again after it was moved. A file does not say below which it is.
 /// </summary>
 /// <param name="mark">Of its roots.</param>
 internal sealed class EncryptedTree(EncryptionMark mark)

@@ -22,8 +22,11 @@ internal static class EncryptionCalls
     /// <summary>Takes a client's public key.</summary>
     public const uint Grant = First + 2;
 
-    /// <summary>Takes the keyring's serial number u32, and the public keys that keep their grants.</summary>
-    public const uint Revoke = First + 3;
+    /// <summary>
+    /// Takes the keyring's serial number u32, a new recovery key's public key as a name that may be empty, and the
+    /// fingerprints that lose their grants.
+    /// </summary>
+    public const uint Rotate = First + 3;
 
     /// <summary>Takes the recovery key, and returns the <see cref="Errno"/> i32 of the client's grant.</summary>
     public const uint Unlock = First + 4;
@@ -31,9 +34,12 @@ internal static class EncryptionCalls
     /// <summary>Takes a name in the directory, and returns the stored one.</summary>
     public const uint FindStoredName = First + 5;
 
+    /// <summary>Starts a new key in each of the client's directories in which a former client has a grant.</summary>
+    public const uint Renew = First + 6;
+
     private const uint First = 0xc000_4207 | (BufferBytes << 16);
 
-    public static bool Includes(uint command) => command is >= Describe and <= FindStoredName;
+    public static bool Includes(uint command) => command is >= Describe and <= Renew;
 }
 
 [Flags]
@@ -43,4 +49,7 @@ internal enum EncryptionState : byte
     Encrypted = 1,
     Root = 2,
     Unlocked = 4,
+
+    /// <summary>It has taken the place of an encrypted directory that this machine knows.</summary>
+    Impostor = 8,
 }

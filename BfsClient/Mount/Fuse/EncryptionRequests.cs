@@ -22,9 +22,10 @@ internal static class EncryptionRequests
                 return new(await keyrings.EnableAsync(cred, node, arguments, request), []);
             case EncryptionCalls.Grant:
                 return new(await keyrings.GrantAsync(cred, node, arguments, request), []);
-            case EncryptionCalls.Revoke when arguments.Length % KeyringLayout.PointBytes == sizeof(uint):
-                byte[][] kept = [.. arguments[sizeof(uint)..].Chunk(KeyringLayout.PointBytes)];
-                return new(await keyrings.RevokeAsync(cred, node, BitConverter.ToUInt32(arguments), kept, request), []);
+            case EncryptionCalls.Rotate:
+                return new(await RotateAsync(keyrings, cred, request, arguments), []);
+            case EncryptionCalls.Renew:
+                return new(await keyrings.VisitGrantedAsync(cred, renews: true, request), []);
             case EncryptionCalls.Unlock when arguments.Length == RecoveryKey.SecretBytes:
                 Outcome<Errno> grant = await keyrings.UnlockAsync(cred, node, new RecoveryKey(arguments), request);
                 return new(grant.Error, BitConverter.GetBytes((int)grant.Value));
@@ -33,6 +34,17 @@ internal static class EncryptionRequests
             default:
                 return Errno.EINVAL;
         }
+    }
+
+    private static ValueTask<Errno> RotateAsync(KeyringOperations keyrings, Credentials cred, FuseRequest request,
+        byte[] arguments)
+    {
+        WireReader reader = new(arguments);
+        uint serial = reader.U32();
+        byte[] recovery = reader.Name().ToArray();
+        byte[][] revoked = [.. reader.ToEnd().ToArray().Chunk(KeyringLayout.FingerprintBytes)];
+        return !reader.Ok ? new(Errno.EINVAL)
+            : keyrings.RotateAsync(cred, request.Node, serial, revoked, recovery is [] ? null : recovery, request);
     }
 
     private static byte[] Encode(EncryptionStatus status)
@@ -45,6 +57,10 @@ internal static class EncryptionRequests
         if (status.IsUnlocked)
         {
             state |= EncryptionState.Unlocked;
+        }
+        if (status.IsImpostor)
+        {
+            state |= EncryptionState.Impostor;
         }
         byte[] result = new byte[EncryptionCalls.BufferBytes];
         WireWriter writer = new(result);

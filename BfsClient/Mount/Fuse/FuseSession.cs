@@ -79,9 +79,10 @@ internal sealed class FuseSession
         EventPump.Drain(files.Events.StaleAttributes, encoder.InvalidateAttributes);
         EventPump.Drain(options.Root.Replacements, _ =>
         {
-            _paths.NoteRootReplaced();
+            _paths.DistrustDentries();
             encoder.InvalidateAttributes(options.Root.Handle);
         });
+        EventPump.Drain(files.Events.Impostors, _ => _paths.DistrustDentries());
         EventPump.Serve(files.Events.PageWriteBacks, pages.DropAsync);
         EventPump.Serve(files.Events.Invalidations, pages.InvalidateAllAsync);
     }

@@ -120,8 +120,8 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
         return found;
     }
 
-    /// <summary>The kernel's dentries lead into the directory that was mounted before.</summary>
-    public void NoteRootReplaced()
+    /// <summary>The kernel's dentries lead into a directory that programs must no longer use.</summary>
+    public void DistrustDentries()
     {
         dentries.Distrust();
         KeepTicking();

@@ -30,7 +30,7 @@ internal readonly record struct RawReply(Errno Status, byte[] Body)
         }
         bool isRead = op is FileOp.GetSnapshots or FileOp.GetAttr or FileOp.Lookup or FileOp.Readdir or FileOp.Read
             or FileOp.Seek or FileOp.Readlink or FileOp.ListExtended or FileOp.GetExtended or FileOp.Statfs
-            or FileOp.MapChunks or FileOp.ReadMasked;
+            or FileOp.MapChunks or FileOp.ReadMasked or FileOp.FindGrants;
         if (!isRead && op is not (FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.Fsync))
         {
             return new RawReply(Errno.EINVAL, []);

@@ -1,5 +1,4 @@
 using System.Buffers;
-using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
@@ -9,11 +8,9 @@ using static BfsCore.FileProtocol.EncryptedBlocks;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads and writes of encrypted files.</summary>
-internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffer writes, ChunkedFileReader reader,
-    BlockReader blocks, DataOperations contents, BackgroundWork work)
+internal sealed class EncryptedData(ClientCache cache, WriteKeys keys, WriteBuffer writes, ChunkedFileReader reader,
+    BlockReader blocks, DataOperations contents)
 {
-    private readonly HashSet<EncryptedTree> _refreshing = [];
-
     /// <inheritdoc cref="FileOperations.ReadAsync"/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination,
@@ -38,51 +35,35 @@ internal sealed class EncryptedData(ClientCache cache, KeyTable keys, WriteBuffe
 
     /// <inheritdoc cref="FileOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends, bool mayContinue, CallToken? call)
-    {
-        EncryptedTree tree = file.Inode.Encrypted!.Tree;
-        if (!keys.IsCurrent(tree))
-        {
-            return RefreshThenWriteAsync(file, offset, data.ToArray(), keepSetId, appends, mayContinue, call);
-        }
-        return tree.WriteKey is null ? new(Errno.ENOKEY)
-            : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
-    }
+        bool appends, bool mayContinue, CallToken? call) => keys.IsReady(file.Inode.Encrypted!.Tree)
+        ? contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue)
+        : PrepareThenWriteAsync(file, offset, data.ToArray(), keepSetId, appends, mayContinue, call);
 
-    /// <summary>Pages of a map can neither wait nor be refused, so a new key applies to those that follow.</summary>
-    public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId)
-    {
-        EncryptedTree tree = file.Inode.Encrypted!.Tree;
-        if (!keys.IsCurrent(tree) && _refreshing.Add(tree))
-        {
-            work.Start(RefreshAsync(file.Opener, tree, file.Handle));
-        }
-        return contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
-    }
+    /// <inheritdoc cref="FileOperations.WritePagesAsync"/>
+    public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
+        keys.IsReady(file.Inode.Encrypted!.Tree)
+            ? contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false)
+            : PrepareThenWritePagesAsync(file, offset, data.ToArray(), keepSetId);
 
-    private async ValueTask RefreshAsync(Credentials cred, EncryptedTree tree, FileHandle file)
+    /// <summary>A refusal would lose the stores. So if there is no new key, they go under the newest known.</summary>
+    private async ValueTask<Errno> PrepareThenWritePagesAsync(OpenFile file, ulong offset, byte[] data, bool keepSetId)
     {
-        // After a failure the next pages try again.
-        _ = await keys.RefreshAsync(cred, tree, file, wantedKey: 0, call: null);
-        _refreshing.Remove(tree);
+        _ = await keys.PrepareAsync(file.Opener, file.Inode.Encrypted!.Tree, file.Handle, call: null);
+        return await contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
     }
 
     /// <summary>A file that stays open must not go on under a key that was revoked.</summary>
-    private async ValueTask<Errno> RefreshThenWriteAsync(OpenFile file, ulong offset, byte[] data, bool keepSetId,
+    private async ValueTask<Errno> PrepareThenWriteAsync(OpenFile file, ulong offset, byte[] data, bool keepSetId,
         bool appends, bool mayContinue, CallToken? call)
     {
-        EncryptedTree tree = file.Inode.Encrypted!.Tree;
-        Errno status = await keys.RefreshAsync(file.Opener, tree, file.Handle, wantedKey: 0, call);
+        Errno status = await keys.PrepareAsync(file.Opener, file.Inode.Encrypted!.Tree, file.Handle, call);
         if (call is { Interrupted: true })
         {
             // A killed writer has had its reply, and its file may be unlocked and closed by now.
             return Errno.EINTR;
         }
-        if (status != Errno.Ok || tree.WriteKey is null)
-        {
-            return status != Errno.Ok ? status : Errno.ENOKEY;
-        }
-        return await contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
+        return status != Errno.Ok ? status
+            : await contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
     }
 
     /// <summary>The cached blocks lack what is queued, and have what may still be refused.</summary>

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
@@ -7,7 +8,8 @@ namespace BfsClient.Mount.Vfs;
 /// Lists directories, with decrypted names where the mount has the key. A name that is not authentic is left out, and
 /// the listing ends with EIO.
 /// </summary>
-internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, ListingOperations listings)
+internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, PinnedRoots pins,
+    ListingOperations listings)
 {
     /// <inheritdoc cref="FileOperations.ReadDirectoryAsync"/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -19,6 +21,11 @@ internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, Li
             if (status == Errno.Ok)
             {
                 status = await FindKeysAsync(directory, call);
+            }
+            if (status == Errno.Ok)
+            {
+                NoticeEntries(directory);
+                status = await pins.CheckAsync(directory.Opener, directory.Handle);
             }
             if (status != Errno.Ok || directory.NameKeys is null || HasEntry(directory))
             {
@@ -66,6 +73,15 @@ internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, Li
             return default;
         }
         return StoredName.IsOfRestore(entry.Name) ? entry.Name : chain.DecryptName(directory.Mark, entry.Name);
+    }
+
+    private void NoticeEntries(OpenFile directory)
+    {
+        for (int i = 0; pins.HasAny && i < directory.Page?.Entries.Count; i++)
+        {
+            DirectoryPage.Entry entry = directory.Page.Entries[i];
+            pins.Notice(directory.Handle, entry.Name, entry.Attributes);
+        }
     }
 
     private bool HasEntry(OpenFile directory) => TryPeekEntry(directory, out _);

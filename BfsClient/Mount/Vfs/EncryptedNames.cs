@@ -8,8 +8,11 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>The calls on names and symbolic links, which it encrypts in an encrypted directory.</summary>
 internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, KeyTable keys, StoredNames stored,
-    InodeReader reader, AttributeOperations attributes, NameOperations names)
+    PinnedRoots pins, TrashGuard trash, InodeReader reader, AttributeOperations attributes, NameOperations names,
+    Action<string> warn)
 {
+    private bool _hasWarned;
+
     /// <summary>Whether an entry of an encrypted directory is encrypted with it. Only lying replicas say no.</summary>
     public static bool Belongs(in EncryptionMark directory, in FileAttributes entry) =>
         !EncryptionMark.AppliesTo(entry.Mode)
@@ -18,7 +21,8 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     public ValueTask<Outcome<FileAttributes>> LookupAsync(in Credentials cred, FileHandle parent,
         ReadOnlySpan<byte> name, CallToken? call)
     {
-        if (name.Length > FileLimits.MaxNameBytes || !marks.IsKnownPlain(parent))
+        if (name.Length > FileLimits.MaxNameBytes || !marks.IsKnownPlain(parent) || !pins.Trusts(parent)
+            || TrashGuard.IsRecord(name))
         {
             return LookUpStoredAsync(cred, parent, name.ToArray(), call);
         }
@@ -28,19 +32,21 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
             return AwaitPlainAsync(found, cred, parent, name.ToArray(), call);
         }
         Outcome<FileAttributes> cached = found.Result;
-        return cached.Error == Errno.ENOKEY ? AwaitPlainAsync(new(cached), cred, parent, name.ToArray(), call)
-            : new(marks.Present(cached));
+        pins.Notice(parent, name, cached);
+        return cached.Error == Errno.ENOKEY || !pins.IsSettled
+            ? AwaitPlainAsync(new(cached), cred, parent, name.ToArray(), call) : new(marks.Present(cached));
     }
 
     /// <param name="op">Mknod or Mkdir.</param>
     public ValueTask<Outcome<FileAttributes>> CreateAsync(FileOp op, Credentials cred, FileHandle parent, byte[] name,
         uint mode, uint rdev, CallToken? call) =>
-        marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call, place => names.CreateAsync(
-            new CreateMutation(op, cred, parent, place.Name, mode, rdev) { Salt = NewSalt(place.Mark) }, call)));
+        AddAsync(cred, parent, name, call, place => trash.CheckNew(place) is not Errno.Ok and var refusal ? new(refusal)
+            : names.CreateAsync(
+                new CreateMutation(op, cred, parent, place.Name, mode, rdev) { Salt = NewSalt(place.Mark) }, call));
 
     public ValueTask<Outcome<FileAttributes>> SymlinkAsync(Credentials cred, FileHandle parent, byte[] name,
-        byte[] target, CallToken? call) => marks.PresentAsync(stored.UseAsync(cred, parent, name, adds: true, call,
-            place => SymlinkAsync(cred, place, target, call)));
+        byte[] target, CallToken? call) =>
+        AddAsync(cred, parent, name, call, place => SymlinkAsync(cred, place, target, call));
 
     /// <summary>Creates a link under a name that is stored as it is.</summary>
     public ValueTask<Outcome<FileAttributes>> SymlinkAsync(in Credentials cred, in StoredPlace place, byte[] target,
@@ -65,7 +71,8 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     public async ValueTask<Outcome<int>> ReadLinkAsync(Credentials cred, FileHandle link, Memory<byte> target,
         CallToken? call)
     {
-        Outcome<FileKeys> known = await keys.GetAsync(cred, link, isCurrent: false, call);
+        Outcome<FileKeys> known = await pins.CheckAsync(cred, link) is not Errno.Ok and var refusal ? refusal
+            : await keys.GetAsync(cred, link, isCurrent: false, call);
         if (known.Failed || !known.Value.Mark.Exists)
         {
             return known.Failed ? known.Error : await reader.ReadLinkAsync(cred, link, target, call);
@@ -86,9 +93,10 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         byte[] name, CallToken? call)
     {
         Outcome<EncryptionMark> source = await marks.GetAsync(cred, file, isCurrent: false, call);
-        Errno status = source.Value.Exists ? await CheckBoundaryAsync(cred, file, parent, call) : Errno.Ok;
-        return status != Errno.Ok ? status : marks.Present(await stored.UseAsync(cred, parent, name, adds: true, call,
-            place => names.LinkAsync(new LinkMutation(cred, file, parent, place.Name), call)));
+        Errno status = source.Value.Exists ? await CheckBoundaryAsync(cred, file, parent, moves: false, call)
+            : Errno.Ok;
+        return status != Errno.Ok ? status : await AddAsync(cred, parent, name, call,
+            place => names.LinkAsync(new LinkMutation(cred, file, parent, place.Name), call));
     }
 
     /// <inheritdoc cref="NameOperations.RemoveAsync" path="/param"/>
@@ -102,15 +110,24 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     public async ValueTask<Errno> RenameAsync(Credentials cred, FileHandle parent, byte[] name, FileHandle newParent,
         byte[] newName, RenameFlags flags, FileHandle seen, CallToken? call)
     {
-        Errno boundary = parent == newParent ? Errno.Ok : await CheckBoundaryAsync(cred, parent, newParent, call);
-        if (boundary != Errno.Ok)
+        Errno status = parent == newParent ? Errno.Ok
+            : await CheckBoundaryAsync(cred, parent, newParent, moves: true, call);
+        if (status != Errno.Ok)
         {
-            return boundary;
+            return status;
         }
-        return (await stored.UseAsync(cred, parent, name, adds: false, call,
+        status = (await stored.UseAsync(cred, parent, name, adds: false, call,
             from => stored.UseAsync<Unit>(cred, newParent, newName, adds: true, call,
                 async to => await names.RenameAsync(cred, parent, from.Name, newParent, to.Name, flags, seen, call))))
             .Error;
+        pins.Doubt(parent, name);
+        pins.Doubt(newParent, newName);
+        if (!pins.IsSettled)
+        {
+            // The rename stands. The next call tries again.
+            _ = await pins.SettleAsync(cred);
+        }
+        return status;
     }
 
     /// <summary>Decrypts the name of a directory, where the mount can.</summary>
@@ -143,8 +160,34 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         return BitConverter.ToUInt64(random) >> (64 - EncryptionMark.SaltBits);
     }
 
-    /// <summary>The replicas check it too, but would see the new name of a file that is to leave.</summary>
-    private async ValueTask<Errno> CheckBoundaryAsync(Credentials cred, FileHandle one, FileHandle other,
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<FileAttributes>> AddAsync(Credentials cred, FileHandle parent, byte[] name,
+        CallToken? call, Func<StoredPlace, ValueTask<Outcome<FileAttributes>>> add)
+    {
+        Outcome<FileAttributes> added = await stored.UseAsync(cred, parent, name, adds: true, call, add);
+        if (!added.Failed)
+        {
+            // A new file has nothing below it that programs could reach before the next call settles the pins.
+            pins.Notice(parent, name, added);
+        }
+        return marks.Present(added);
+    }
+
+    /// <summary>The result of a lookup, once the pins know what it has found.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<FileAttributes>> PresentAsync(Credentials cred, FileHandle parent, byte[] name,
+        Outcome<FileAttributes> found)
+    {
+        pins.Notice(parent, name, found);
+        Errno status = pins.IsSettled ? Errno.Ok : await pins.SettleAsync(cred);
+        return status != Errno.Ok ? status : marks.Present(found);
+    }
+
+    /// <summary>
+    /// The replicas check it too, but would see the new name of a file that is to leave. After EXDEV, mv copies, so a
+    /// move into a plain directory gives EPERM.
+    /// </summary>
+    private async ValueTask<Errno> CheckBoundaryAsync(Credentials cred, FileHandle one, FileHandle other, bool moves,
         CallToken? call)
     {
         Outcome<EncryptionMark> first = await marks.GetAsync(cred, one, isCurrent: false, call);
@@ -154,7 +197,17 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         {
             return second.Error;
         }
-        return first.Value.SharesKeysWith(second.Value) ? Errno.Ok : Errno.EXDEV;
+        if (!moves || !first.Value.Exists || second.Value.Exists)
+        {
+            return first.Value.SharesKeysWith(second.Value) ? Errno.Ok : Errno.EXDEV;
+        }
+        if (!_hasWarned)
+        {
+            _hasWarned = true;
+            warn("refused to move a file out of an encrypted directory, because the replicas could then read it. If "
+                + "that is intended, copy it");
+        }
+        return Errno.EPERM;
     }
 
     /// <summary>The directory may have been encrypted since the mount saw it.</summary>
@@ -165,7 +218,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         Outcome<FileAttributes> found = await pending;
         if (found.Error != Errno.ENOKEY)
         {
-            return marks.Present(found);
+            return await PresentAsync(cred, parent, name, found);
         }
         Outcome<EncryptionMark> current = await marks.GetAsync(cred, parent, isCurrent: true, call);
         return current.Failed ? current.Error : await LookUpStoredAsync(cred, parent, name, call);
@@ -174,9 +227,11 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     private ValueTask<Outcome<FileAttributes>> LookUpStoredAsync(Credentials cred, FileHandle parent, byte[] name,
         CallToken? call) => stored.UseAsync(cred, parent, name, adds: false, call, async place =>
         {
-            Outcome<FileAttributes> found = await attributes.LookupAsync(cred, parent, place.Name, call);
+            Errno status = await trash.CheckLookupAsync(cred, place, call);
+            Outcome<FileAttributes> found = status != Errno.Ok ? status
+                : await attributes.LookupAsync(cred, parent, place.Name, call);
             bool isForeign = !found.Failed && place.Mark.Exists && !StoredNames.LeadsOut(parent, name)
                 && !Belongs(place.Mark, found.Value);
-            return isForeign ? Errno.EIO : marks.Present(found);
+            return isForeign ? Errno.EIO : await PresentAsync(cred, parent, place.Name, found);
         });
 }

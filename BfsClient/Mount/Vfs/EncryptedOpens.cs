@@ -7,7 +7,7 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>Opens and creates files, and gives encrypted ones their keys. Without those it fails with ENOKEY.</summary>
 internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredNames stored, EncryptedNames names,
-    OpenFiles files, OpenOperations opens)
+    PinnedRoots pins, TrashGuard trash, OpenFiles files, OpenOperations opens)
 {
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<OpenFile>> OpenAsync(Credentials cred, FileHandle file, OpenMode mode,
@@ -25,6 +25,10 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
     public ValueTask<Outcome<OpenFile>> CreateAsync(Caller caller, Credentials cred, FileHandle parent, byte[] name,
         uint mode, OpenMode openMode) => stored.UseAsync(cred, parent, name, adds: true, caller.Call, async place =>
         {
+            if (trash.CheckNew(place) is not Errno.Ok and var refusal)
+            {
+                return refusal;
+            }
             CreateMutation create = new(FileOp.Create, cred, parent, place.Name, mode,
                 mayExist: (openMode & OpenMode.Exclusive) == 0)
             {
@@ -36,6 +40,10 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
     public async ValueTask<Outcome<OpenFile>> CreateUnnamedAsync(Caller caller, Credentials cred, FileHandle parent,
         uint mode, OpenMode openMode)
     {
+        if (await pins.CheckAsync(cred, parent) is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
         for (bool isRetry = false; ; isRetry = true)
         {
             Outcome<FileKeys> known = await keys.GetAsync(cred, parent, isCurrent: isRetry, caller.Call);

@@ -9,7 +9,7 @@ namespace BfsClient.Mount.Vfs;
 /// <summary>Truncations, fallocate and the search for holes, whose offsets differ in an encrypted file.</summary>
 internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes, OpenInodeTable inodes, OpenFiles files,
     EncryptedOpens opens, BlockReader blocks, AttributeOperations attributes, RangeOperations ranges,
-    SeekOperations seeks)
+    SeekOperations seeks, WriteKeys keys)
 {
     /// <summary>Holes begin and end at multiples of this: tar and qemu-img fail unless they span sectors.</summary>
     private const ulong PageBytes = 4096;
@@ -144,9 +144,10 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
         AttributeChange truncation, CallToken? call)
     {
         bool truncates = truncation.Mask != SetAttrMask.None;
-        if (truncates && file.Inode.Encrypted!.Tree.WriteKey is null)
+        Errno status = await keys.PrepareAsync(file.Opener, file.Inode.Encrypted!.Tree, file.Handle, call);
+        if (status != Errno.Ok)
         {
-            return file.Handle.IsOfSnapshot() ? Errno.EROFS : Errno.ENOKEY;
+            return status;
         }
         await writes.FlushAsync(file.Inode);
         byte[] plain = new byte[PlainBytes];

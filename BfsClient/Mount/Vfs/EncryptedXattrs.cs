@@ -9,7 +9,8 @@ namespace BfsClient.Mount.Vfs;
 /// Extended attributes, of which an encrypted file's "user." ones are encrypted. One that is set again moves to the
 /// newest key; in between it has two stored forms, and the later key's counts.
 /// </summary>
-internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, KeyTable keys, XattrOperations xattrs)
+internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, KeyTable keys, WriteKeys writeKeys,
+    PinnedRoots pins, XattrOperations xattrs)
 {
     /// <inheritdoc cref="FileOperations.GetXattrAsync"/>
     public ValueTask<Outcome<int>> GetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
@@ -94,12 +95,16 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
         result.AsSpan().TryCopyTo(destination.Span) ? result.Length : Errno.ERANGE;
 
     private bool IsPlain(FileHandle file, ReadOnlySpan<byte> name) =>
-        !name.StartsWith(StoredName.AttributePrefix) || marks.IsKnownPlain(file);
+        !name.StartsWith(StoredName.AttributePrefix) || (marks.IsKnownPlain(file) && pins.Trusts(file));
+
+    private async ValueTask<Outcome<FileKeys>> KeysOfAsync(Credentials cred, FileHandle file, CallToken? call) =>
+        await pins.CheckAsync(cred, file) is not Errno.Ok and var refusal ? refusal
+            : await keys.GetAsync(cred, file, isCurrent: false, call);
 
     private async ValueTask<Outcome<int>> GetEncryptedAsync(Credentials cred, FileHandle file, byte[] name,
         Memory<byte> value, CallToken? call)
     {
-        Outcome<FileKeys> known = await keys.GetAsync(cred, file, isCurrent: false, call);
+        Outcome<FileKeys> known = await KeysOfAsync(cred, file, call);
         if (known.Failed || !known.Value.Mark.Exists)
         {
             return known.Failed ? known.Error : await xattrs.GetAsync(cred, file, name, value, call);
@@ -124,13 +129,14 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
     private async ValueTask<Errno> SetEncryptedAsync(Credentials cred, FileHandle file, byte[] name,
         ExtendedChange change, byte[] value, CallToken? call)
     {
-        Outcome<FileKeys> found = await keys.GetAsync(cred, file, isCurrent: false, call);
+        Outcome<FileKeys> found = await KeysOfAsync(cred, file, call);
         if (found.Failed || !found.Value.Mark.Exists)
         {
             return found.Failed ? found.Error : await xattrs.SetAsync(cred, file, name, change, value, call);
         }
-        FileKeys known = found.Value;
-        Outcome<List<byte[]>> forms = await FindFormsAsync(cred, file, known, name, call);
+        Errno status = await writeKeys.PrepareAsync(cred, found.Value.Tree, file, call);
+        FileKeys known = found.Value with { Keys = found.Value.Tree?.KeysFor(file) };
+        Outcome<List<byte[]>> forms = status != Errno.Ok ? status : await FindFormsAsync(cred, file, known, name, call);
         if (forms.Failed)
         {
             return forms.Error;
@@ -141,7 +147,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
             return Errno.EEXIST;
         }
         bool movesOn = earlier.Count > 0 && change == ExtendedChange.Replace;
-        Errno status = await WriteAsync(cred, file, known, name, movesOn ? ExtendedChange.Set : change, value, call);
+        status = await WriteAsync(cred, file, known, name, movesOn ? ExtendedChange.Set : change, value, call);
         if (status == Errno.ENODATA && earlier.Count > 0)
         {
             status = Errno.Ok;
@@ -208,9 +214,9 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
     private ValueTask<Errno> WriteAsync(in Credentials cred, FileHandle file, in FileKeys known, byte[] name,
         ExtendedChange change, byte[] value, CallToken? call)
     {
-        if (file.IsOfSnapshot() || known.Tree?.WriteKey is not { } key)
+        if (known.Tree?.WriteKey is not { } key)
         {
-            return new(file.IsOfSnapshot() ? Errno.EROFS : Errno.ENOKEY);
+            return new(Errno.ENOKEY);
         }
         using FileCipher cipher = new(known.Mark.Salt);
         byte[] stored = change == ExtendedChange.Remove ? [] : cipher.EncryptAttribute(key, name, value, entropy);

@@ -15,6 +15,9 @@ internal sealed class FrontEndEvents(EventQueue<Unit> updates)
     /// <summary>The locks on a file were lost to another machine.</summary>
     public EventQueue<FileHandle> LostLocks { get; } = new();
 
+    /// <summary>A file has taken an encrypted directory's place, and cached names may lead below it.</summary>
+    public EventQueue<FileHandle> Impostors { get; } = new();
+
     /// <summary>Write back the pages of a file that programs have changed through memory maps.</summary>
     public RequestQueue<FileHandle> PageWriteBacks { get; } = new();
 

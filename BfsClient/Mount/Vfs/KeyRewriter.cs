@@ -12,10 +12,10 @@ namespace BfsClient.Mount.Vfs;
 /// Moves what is under earlier keys to the newest, for "bfs rewrite", while it is in use. Modification times stay. Each
 /// step returns how many bytes, names and attributes it has moved.
 /// </summary>
-internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, LockLeases leases, WriteBuffer writes,
-    InodeReader inodes, DirectoryReader directories, ChunkedFileReader reader, BlockReader blocks, StoredNames stored,
-    EncryptedNames plainNames, NameOperations names, AttributeOperations attributes, EncryptedXattrs xattrs,
-    SeekOperations seeks, FrontEndEvents events)
+internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, WriteKeys writeKeys, LockLeases leases,
+    WriteBuffer writes, InodeReader inodes, DirectoryReader directories, ChunkedFileReader reader, BlockReader blocks,
+    StoredNames stored, EncryptedNames plainNames, NameOperations names, AttributeOperations attributes,
+    EncryptedXattrs xattrs, SeekOperations seeks, FrontEndEvents events)
 {
     private const int StepBytes = ChunkWire.WindowBytes;
 
@@ -110,13 +110,14 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Lock
     {
         await writes.FlushAsync(file.Inode);
         Outcome<FileKeys> known = await keys.GetAsync(file.Opener, file.Handle, isCurrent: true, call);
-        return known switch
+        Errno status = known switch
         {
-            { Failed: true } => known,
+            { Failed: true } => known.Error,
             { Value.Mark.Exists: false } => Errno.ENODATA,
-            _ when options.IsReadOnly || file.Handle.IsOfSnapshot() => Errno.EROFS,
-            _ => known.Value.Tree?.WriteKey is null ? Errno.ENOKEY : known,
+            _ when options.IsReadOnly => Errno.EROFS,
+            _ => await writeKeys.PrepareAsync(file.Opener, known.Value.Tree, file.Handle, call),
         };
+        return status != Errno.Ok ? status : known.Value with { Keys = known.Value.Tree!.KeysFor(file.Handle) };
     }
 
     /// <summary>

@@ -17,7 +17,7 @@ internal readonly record struct FileKeys(EncryptionMark Mark, EncryptedTree? Tre
 /// </summary>
 /// <param name="nowMicros">A monotonic clock.</param>
 internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader reader,
-    EncryptionMarks marks, Func<long> nowMicros, Action<string> warn)
+    EncryptionMarks marks, PinnedRoots pins, Func<long> nowMicros, Action<string> warn)
 {
     /// <summary>The time to live of a root's cached number of keys, without a lease.</summary>
     public const long TtlMicros = 1_000_000;
@@ -137,7 +137,12 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         return true;
     }
 
-    private async ValueTask<Errno> LoadAsync(Credentials cred, EncryptedTree tree, TreeRoot root, CallToken? call)
+    /// <summary>Reads a keyring that has changed, although it may have as many keys as before.</summary>
+    public ValueTask<Errno> ReloadAsync(in Credentials cred, EncryptedTree tree, TreeRoot root, CallToken? call) =>
+        LoadAsync(cred, tree, root, call, hasChanged: true);
+
+    private async ValueTask<Errno> LoadAsync(Credentials cred, EncryptedTree tree, TreeRoot root, CallToken? call,
+        bool hasChanged = false)
     {
         long begunMicros = nowMicros();
         Outcome<FileAttributes> found = await reader.OpenAsync(cred, root.Handle, withContent: false, call);
@@ -150,7 +155,7 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         {
             return found.Error;
         }
-        if (Describes(root, found.Value))
+        if (!hasChanged && Describes(root, found.Value))
         {
             root.CheckedMicros = begunMicros;
             return Errno.Ok;
@@ -165,18 +170,23 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         {
             if (own.Unlock(keyring.Value, tree.Mark) is { } keys)
             {
-                Errno status = await UnlockDurablyAsync(cred, root, keys, call);
-                return status == Errno.EAGAIN ? await LoadAsync(cred, tree, root, call) : status;
+                Errno status = await UnlockDurablyAsync(cred, tree, root, keys, call);
+                return status == Errno.EAGAIN ? await LoadAsync(cred, tree, root, call, hasChanged) : status;
             }
             warn($"the keyring of the directory with inode number {root.Handle.LiveInode()} is not authentic");
         }
         (root.KeyCount, root.CtimeNanos) = (found.Value.Encryption.Key, found.Value.CtimeNanos);
+        if (!keyring.Failed && root.IsUnlocked && !keyring.Value.IsAuthentic(root.Keys!))
+        {
+            root.Keys = null;
+        }
         return Errno.Ok;
     }
 
     /// <summary>If a power failure undid a new key, nothing that was written under it could ever be read.</summary>
     /// <returns>EAGAIN if the keyring has other keys by now.</returns>
-    public async ValueTask<Errno> UnlockDurablyAsync(Credentials cred, TreeRoot root, KeyChain keys, CallToken? call)
+    public async ValueTask<Errno> UnlockDurablyAsync(Credentials cred, EncryptedTree tree, TreeRoot root, KeyChain keys,
+        CallToken? call)
     {
         if (!root.Handle.IsOfSnapshot())
         {
@@ -189,6 +199,11 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
             if (!durable.Value.IsAuthentic(keys))
             {
                 return Errno.EAGAIN;
+            }
+            status = await pins.NoteUnlockedAsync(cred, root.Handle, tree.Mark, durable.Value);
+            if (status != Errno.Ok)
+            {
+                return status;
             }
         }
         (root.Keys, root.KeyCount, root.CheckedMicros) = (keys, keys.Count, nowMicros());

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsClient.Mount.WriteBack;
+using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
@@ -10,16 +10,18 @@ namespace BfsClient.Mount.Vfs;
 /// <summary>What "bfs encryption" learns of a file or directory. Nothing in it is secret.</summary>
 /// <param name="Keyring">Of a root; null if it is malformed.</param>
 /// <param name="OwnKey">The public key of the mount's client; empty if it has none.</param>
-internal sealed record EncryptionStatus(EncryptionMark Mark, bool IsUnlocked, Keyring? Keyring, byte[] OwnKey);
+/// <param name="IsImpostor">It has taken the place of a directory that this machine has pinned.</param>
+internal sealed record EncryptionStatus(EncryptionMark Mark, bool IsUnlocked, Keyring? Keyring, byte[] OwnKey,
+    bool IsImpostor);
 
 /// <summary>
 /// Changes the keyrings of encrypted directories, for "bfs encryption". No directory's key leaves the mount. Each call
 /// gives ENODATA for a directory that is not a root, and ENOKEY if the mount lacks its keys.
 /// </summary>
-internal sealed class KeyringOperations(MountStackOptions options, EncryptionMarks marks, KeyTable keys,
-    Mutator mutator, StoredNames names)
+internal sealed class KeyringOperations(MountStackOptions options, RpcClient rpc, KeyTable keys, WriteKeys writeKeys,
+    PinnedRoots pins, StoredNames names)
 {
-    private sealed record OpenedRoot(EncryptionMark Mark, TreeRoot Root, Keyring Keyring);
+    private sealed record OpenedRoot(EncryptedTree Tree, TreeRoot Root, Keyring Keyring);
 
     public async ValueTask<Outcome<EncryptionStatus>> DescribeAsync(Credentials cred, FileHandle file, CallToken? call)
     {
@@ -30,7 +32,7 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         }
         Keyring? keyring = known.Value.Mark.IsRoot ? (await keys.ReadKeyringAsync(cred, file, call)).Value : null;
         return new EncryptionStatus(known.Value.Mark, known.Value.Keys is not null, keyring,
-            options.Key?.PublicKey ?? []);
+            options.Key?.PublicKey ?? [], await pins.CheckAsync(cred, file) == Errno.ENOKEY);
     }
 
     /// <summary>The name under which a directory has an entry, or would have it.</summary>
@@ -48,13 +50,15 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         own.BeforeUnlock?.Invoke();
         var first = DirectoryKey.Generate(1, options.Entropy);
         EncryptionMark mark = first.RootMark(recoveryPublicKey);
-        Errno status =
-            await SetAsync(cred, directory, mark, Keyring.Create(first, recoveryPublicKey, [own.PublicKey]), call);
-        if (status == Errno.Ok)
+        var keyring = Keyring.Create(first, recoveryPublicKey, [own.PublicKey]);
+        Errno status = await writeKeys.SetKeyringAsync(cred, directory, mark, keyring, first, call);
+        if (status != Errno.Ok)
         {
-            marks.Note(mark);
+            return status;
         }
-        return status;
+        await pins.ReplaceAsync(cred, directory);
+        // This unlocks the directory, and pins it.
+        return (await keys.GetAsync(cred, directory, mark, call)).Error;
     }
 
     /// <returns>
@@ -66,35 +70,73 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         return opened.Failed ? opened.Error : await GrantAsync(cred, opened.Value, publicKey, call);
     }
 
-    /// <summary>Starts a new key, which only some of the clients get.</summary>
+    /// <summary>Starts a new key, which former clients do not get.</summary>
     /// <param name="serial">Of the keyring that the caller has chosen from; EAGAIN if it has changed since.</param>
-    /// <param name="kept">Public keys that have grants, with this mount's own, and without at least one.</param>
-    public async ValueTask<Errno> RevokeAsync(Credentials cred, FileHandle directory, uint serial, byte[][] kept,
-        CallToken? call)
+    /// <param name="revoked">The fingerprints of further clients that do not get it.</param>
+    /// <param name="recoveryPublicKey">Replaces the recovery key, unless it is null.</param>
+    /// <returns>EACCES unless this mount's client keeps a grant, and EMLINK if the keyring is full.</returns>
+    public async ValueTask<Errno> RotateAsync(Credentials cred, FileHandle directory, uint serial, byte[][] revoked,
+        byte[]? recoveryPublicKey, CallToken? call)
     {
         Outcome<OpenedRoot> opened = await OpenAsync(cred, directory, call);
-        if (opened.Failed)
+        Outcome<Grants> grants = opened.Failed ? opened.Error : await writeKeys.ReadGrantsAsync(cred, directory, call);
+        if (grants.Failed)
         {
-            return opened.Error;
+            return grants.Error;
         }
-        (EncryptionMark mark, TreeRoot root, Keyring keyring) = opened.Value;
+        Keyring keyring = grants.Value.Keyring;
+        byte[][] kept = Array.FindAll(grants.Value.Clients,
+            client => !Array.Exists(revoked, fingerprint => fingerprint.SequenceEqual(Keyring.FingerprintOf(client))));
         if (keyring.Layout.Serial != serial)
         {
             return Errno.EAGAIN;
         }
-        if (root.Keys is not { } chain || !keyring.IsAuthentic(chain))
+        if (opened.Value.Root.Keys is not { } chain || !keyring.IsAuthentic(chain))
         {
             return Errno.ENOKEY;
         }
-        if (kept.Length >= keyring.Layout.Grants || !Array.TrueForAll(kept, client => keyring.Grants(client))
-            || !Array.Exists(kept, client => client.AsSpan().SequenceEqual(options.Key?.PublicKey)))
+        if (recoveryPublicKey is not null && !PublicKeys.IsOnCurve(recoveryPublicKey))
         {
             return Errno.EINVAL;
         }
-        var next = DirectoryKey.Generate(chain.Count + 1, options.Entropy);
-        Errno status = await SetAsync(cred, directory, mark, keyring.WithKey(chain, next, kept), call);
-        // The mount must not go on with the earlier key, even for a moment.
-        return status != Errno.Ok ? status : (await keys.GetAsync(cred, directory, isCurrent: true, call)).Error;
+        if (!Array.Exists(kept, client => client.AsSpan().SequenceEqual(options.Key?.PublicKey)))
+        {
+            return Errno.EACCES;
+        }
+        return chain.Count + 1 + kept.Length > KeyringLayout.MaxEntries ? Errno.EMLINK
+            : await writeKeys.StartKeyAsync(cred, opened.Value.Tree, opened.Value.Root, keyring, kept,
+                recoveryPublicKey, call);
+    }
+
+    /// <summary>
+    /// Unlocks, and so pins, every directory for which this mount's client has a grant. It skips those that it cannot.
+    /// </summary>
+    /// <param name="renews">Also starts a new key wherever a former client has the present one.</param>
+    public async ValueTask<Errno> VisitGrantedAsync(Credentials cred, bool renews, CallToken? call)
+    {
+        byte[] body = new byte[Limits.MaxResultBytes];
+        byte[] request = [.. cred.Encode(FileOp.FindGrants), .. Keyring.FingerprintOf(options.Key?.PublicKey)];
+        GrantedRoots? page = null;
+        while (page is not { Next: 0 })
+        {
+            byte[] operation = [.. request, .. BitConverter.GetBytes((ushort)(page?.Next ?? 0))];
+            InvokeResult result = await rpc.InvokeAsync(operation, readOnly: true, body, call);
+            if (result.Status != Errno.Ok)
+            {
+                return result.Status;
+            }
+            page = GrantedRoots.Read(new WireReader(body.AsSpan(0, result.BodyBytes)));
+            foreach (FileHandle root in page.Roots.Select(root => root.Handle)
+                .Where(root => root != default && (renews || !pins.HasPinned(root))))
+            {
+                Outcome<FileKeys> known = await keys.GetAsync(cred, root, isCurrent: true, call);
+                if (renews && !known.Failed)
+                {
+                    _ = await writeKeys.PrepareAsync(cred, known.Value.Tree, root, call);
+                }
+            }
+        }
+        return Errno.Ok;
     }
 
     /// <summary>Gives this mount the keys, and its client a grant if it can.</summary>
@@ -104,12 +146,12 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
     {
         options.Key?.BeforeUnlock?.Invoke();
         Outcome<OpenedRoot> opened = await OpenAsync(cred, directory, call);
-        KeyChain? chain = opened.Failed ? null : opened.Value.Keyring.Open(opened.Value.Mark, recovery);
+        KeyChain? chain = opened.Failed ? null : opened.Value.Keyring.Open(opened.Value.Tree.Mark, recovery);
         if (chain is null)
         {
             return new(opened.Failed ? opened.Error : Errno.ENOKEY, default);
         }
-        Errno status = await keys.UnlockDurablyAsync(cred, opened.Value.Root, chain, call);
+        Errno status = await keys.UnlockDurablyAsync(cred, opened.Value.Tree, opened.Value.Root, chain, call);
         if (status != Errno.Ok)
         {
             return new(status, default);
@@ -119,7 +161,7 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
 
     private async ValueTask<Errno> GrantAsync(Credentials cred, OpenedRoot opened, byte[] publicKey, CallToken? call)
     {
-        (EncryptionMark mark, TreeRoot root, Keyring keyring) = opened;
+        (EncryptedTree tree, TreeRoot root, Keyring keyring) = opened;
         if (root.Keys is not { } chain || !keyring.IsAuthentic(chain))
         {
             return Errno.ENOKEY;
@@ -138,9 +180,12 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         }
         // The replicas see even a grant that they refuse. They refuse the present keyring with EAGAIN only if the
         // caller may change it.
-        Errno permission = await SetAsync(cred, root.Handle, mark, keyring, call);
+        Errno permission = await SetAsync(keyring);
         return permission is not (Errno.Ok or Errno.EAGAIN) ? permission
-            : await SetAsync(cred, root.Handle, mark, keyring.WithGrant(chain, publicKey), call);
+            : await SetAsync(keyring.WithGrant(chain, publicKey));
+
+        ValueTask<Errno> SetAsync(Keyring next) =>
+            writeKeys.SetKeyringAsync(cred, root.Handle, tree.Mark, next, chain.Newest, call);
     }
 
     private async ValueTask<Outcome<OpenedRoot>> OpenAsync(Credentials cred, FileHandle directory, CallToken? call)
@@ -150,17 +195,9 @@ internal sealed class KeyringOperations(MountStackOptions options, EncryptionMar
         {
             return known.Failed ? known.Error : Errno.ENODATA;
         }
-        Outcome<Keyring> keyring = await keys.ReadKeyringAsync(cred, directory, call);
+        Outcome<Keyring> keyring = await pins.CheckAsync(cred, directory) is not Errno.Ok and var refusal ? refusal
+            : await keys.ReadKeyringAsync(cred, directory, call);
         return keyring.Failed ? keyring.Error
-            : new OpenedRoot(known.Value.Mark, known.Value.Tree!.NoteRoot(directory), keyring.Value);
-    }
-
-    /// <summary>The mount then reads the keyring like any other.</summary>
-    private ValueTask<Errno> SetAsync(in Credentials cred, FileHandle directory, in EncryptionMark mark,
-        Keyring keyring, CallToken? call)
-    {
-        byte[] arguments = [.. mark.ToArchive(), .. keyring.Bytes];
-        return options.IsReadOnly ? new(Errno.EROFS) : mutator.MutateAsync(
-            new OpaqueMutation(FileOp.SetKeyring, cred, directory, arguments) { Delivery = Delivery.Durable }, call);
+            : new OpenedRoot(known.Value.Tree!, known.Value.Tree!.NoteRoot(directory), keyring.Value);
     }
 }

@@ -10,14 +10,13 @@ namespace BfsClient.Mount.Vfs;
 /// <summary>Starts this mount's session at the replicas.</summary>
 /// <param name="self">The credentials of operations without a caller.</param>
 internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader inodeReader,
-    DirectoryReader directories, EncryptionMarks marks, StoredNames names, Credentials self, MountStackOptions options,
-    Action<TimeSpan, Action> after)
+    DirectoryReader directories, EncryptionMarks marks, KeyTable keys, PinnedRoots pins, StoredNames names,
+    Credentials self, MountStackOptions options, Action<TimeSpan, Action> after)
 {
     /// <summary>How often an ephemeral client shows within its silence that it is alive.</summary>
     private const int SignsOfLife = 4;
 
     private readonly BackgroundWork _work = new();
-    private bool _isEncrypted;
 
     /// <summary>The directory that is mounted, once the session has started.</summary>
     public MountRoot Mounted { get; private set; } = new(FileHandle.Root);
@@ -25,7 +24,10 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
     public FileHandle Root => Mounted.Handle;
 
     /// <summary>The mount's first operations, which show that the replicas answer.</summary>
-    /// <returns>ENOENT if there is no such snapshot; ENOTDIR or EPERM if the directory cannot be mounted.</returns>
+    /// <returns>
+    /// ENOENT if there is no such snapshot; ENOTDIR or EPERM if the directory cannot be mounted; EXDEV if it has taken
+    /// the place of an encrypted one.
+    /// </returns>
     public async ValueTask<Errno> StartAsync()
     {
         Errno status = options.Snapshot is { } name ? await FindSnapshotAsync(name) : await ReclaimAsync();
@@ -61,13 +63,12 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
 
     private async ValueTask<Errno> MountAsync(FileHandle drive)
     {
-        Outcome<Found> found = await FindAsync(drive);
+        Outcome<FileHandle> found = await FindAsync(drive);
         if (found.Failed)
         {
             return found.Error;
         }
-        _isEncrypted = found.Value.IsEncrypted;
-        Mounted = new MountRoot(found.Value.Handle);
+        Mounted = new MountRoot(found.Value);
         if (options.Snapshot is null && Root != drive)
         {
             Mounted.Follow(FindAgainAsync, () => cache.Validity.NowMicros);
@@ -75,31 +76,19 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         return Errno.Ok;
     }
 
-    /// <summary>
-    /// The mount keeps its directory while there is none at the path. It also keeps an encrypted one rather than
-    /// follow to a plain one, into which its programs would write their secrets.
-    /// </summary>
-    private async ValueTask<FileHandle> FindAgainAsync()
-    {
-        Outcome<Found> found = await FindAsync(FileHandle.Root);
-        if (found.Failed || (_isEncrypted && !found.Value.IsEncrypted))
-        {
-            return Root;
-        }
-        _isEncrypted = found.Value.IsEncrypted;
-        return found.Value.Handle;
-    }
+    /// <summary>The mount keeps its directory while there is none at the path, or only an impostor.</summary>
+    private async ValueTask<FileHandle> FindAgainAsync() =>
+        await FindAsync(FileHandle.Root) is { Failed: false } found ? found.Value : Root;
 
     /// <param name="drive">The root of the live drive or of the snapshot.</param>
-    private async ValueTask<Outcome<Found>> FindAsync(FileHandle drive)
+    private async ValueTask<Outcome<FileHandle>> FindAsync(FileHandle drive)
     {
-        Outcome<Found> top = options is { Snapshot: null, Rights.IsConfined: true }
-            ? await FindTopAsync() : new Found(drive, IsEncrypted: false);
+        Outcome<FileHandle> top = options is { Snapshot: null, Rights.IsConfined: true } ? await FindTopAsync() : drive;
         return top.Failed ? top : await DescendAsync(top.Value);
     }
 
     /// <summary>For a confined client, the attributes of the drive's root are those of its own directory.</summary>
-    private async ValueTask<Outcome<Found>> FindTopAsync()
+    private async ValueTask<Outcome<FileHandle>> FindTopAsync()
     {
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetAttr, self, FileHandle.Root);
@@ -109,23 +98,30 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         {
             return status == Errno.ESTALE ? Errno.ENOTDIR : status;
         }
-        FileAttributes top = new WireReader(body).Attributes();
-        return new Found(top.Handle, top.IsEncrypted);
+        return new WireReader(body).Attributes().Handle;
     }
 
     /// <summary>Follows no symbolic link: its target would be a path of this machine.</summary>
-    private async ValueTask<Outcome<Found>> DescendAsync(Found at)
+    private async ValueTask<Outcome<FileHandle>> DescendAsync(FileHandle at)
     {
-        if (options.Key is not null)
+        // No name may be sent before it is known whether the drive's root is encrypted.
+        Outcome<EncryptionMark> top = options.Key is null ? default
+            : await marks.GetAsync(self, at, isCurrent: true, call: null);
+        if (top.Error is Errno.EIO or Errno.ESTALE)
         {
-            // No name may be sent before it is known whether the drive's root is encrypted.
-            _ = await marks.GetAsync(self, at.Handle, isCurrent: true, call: null);
+            return top.Error;
         }
+        pins.NoticeTop(at, top.Value);
+        Errno status = await EnterAsync(at, top.Value);
         foreach (string name in options.Subdirectory.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
-            Outcome<FileAttributes> found = await names.UseAsync(self, at.Handle, Encoding.UTF8.GetBytes(name),
-                adds: false, call: null,
-                place => directories.LookUpAsync(self, place.Directory, place.Name, call: null));
+            if (status != Errno.Ok)
+            {
+                return status;
+            }
+            Outcome<FileAttributes> found = await names.UseAsync(self, at, Encoding.UTF8.GetBytes(name), adds: false,
+                call: null, place => directories.LookUpAsync(self, place.Directory, place.Name, call: null));
+            pins.Notice(at, Encoding.UTF8.GetBytes(name), found);
             if (found.Error == Errno.ENOKEY)
             {
                 return Errno.ENOKEY;
@@ -134,10 +130,19 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             {
                 return found.Error == Errno.EACCES ? Errno.EPERM : Errno.ENOTDIR;
             }
-            marks.Note(found.Value.Encryption);
-            at = new Found(found.Value.Handle, found.Value.IsEncrypted);
+            at = found.Value.Handle;
+            status = await EnterAsync(at, found.Value.Encryption);
         }
-        return at;
+        return status != Errno.Ok ? status : at;
+    }
+
+    /// <summary>Unlocks a root, so that it is pinned before anything can replace it.</summary>
+    private async ValueTask<Errno> EnterAsync(FileHandle directory, EncryptionMark mark)
+    {
+        // Programs get the error again.
+        _ = await keys.GetAsync(self, directory, mark, call: null);
+        Errno status = await pins.CheckAsync(self, directory);
+        return status == Errno.ENOKEY ? Errno.EXDEV : status;
     }
 
     /// <summary>Any ordered request counts, whatever its result.</summary>
@@ -182,6 +187,4 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             cache.Access.NoteRootUnsquashed();
         }
     }
-
-    private readonly record struct Found(FileHandle Handle, bool IsEncrypted);
 }

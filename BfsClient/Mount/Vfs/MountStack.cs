@@ -20,6 +20,8 @@ internal sealed class MountStack
     private readonly MountSession _session;
     private readonly MutationQueue _queue;
     private readonly bool _isLive;
+    private readonly bool _keepsPins;
+    private readonly Credentials _self;
 
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action on the loop's thread after a delay.</param>
@@ -34,12 +36,13 @@ internal sealed class MountStack
             invoker = lease;
             options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false };
         }
-        Credentials self = new(options.Self.Uid, options.Self.Gid, []);
+        Credentials self = _self = new(options.Self.Uid, options.Self.Gid, []);
         EvictionWatch eviction = new(invoker);
         _recalls = new RecallingInvoker(eviction, self, nowMicros, after);
         KeptChanges kept = new();
         RpcClient rpc = new(new DurableInvoker(_recalls, kept));
         _isLive = options.Snapshot is null;
+        _keepsPins = _isLive && options.Pins is not null;
 
         Validity validity = new(options.Lease, options.Strict ? 0 : options.AttributeMicros, nowMicros);
         ClientCache cache = Cache = new(validity, new FailureLog(warn), options.MaxInodes, options.MaxDataBytes);
@@ -67,15 +70,19 @@ internal sealed class MountStack
             options.Chunks is null ? null : new ChunkCache(options.Chunks, options.SoftTimeoutMicros, after),
             nowMicros, after);
         EncryptionMarks marks = new(cache, InodeReader);
-        KeyTable keys = new(options.Key, ordered, cache, Syncer, InodeReader, marks, nowMicros, warn);
-        StoredNames storedNames = new(keys, mutator, DirectoryReader);
+        FrontEndEvents events = new(Updater.Updates);
+        PinnedRoots pins = new((_isLive ? options.Pins : null) ?? new MemoryPinStore(),
+            options.Rights?.Subdirectory ?? "", DirectoryReader,
+            new RootPaths(rpc, cache.Inodes, DirectoryReader, self), events, warn);
+        KeyTable keys = new(options.Key, ordered, cache, Syncer, InodeReader, marks, pins, nowMicros, warn);
+        WriteKeys writeKeys = new(options, rpc, validity, keys, pins, mutator, self, warn);
+        StoredNames storedNames = new(keys, writeKeys, pins, mutator, DirectoryReader);
         BlockReader blocks = new(cache, keys, reader);
         _writes = new WriteBuffer(Updater, leases, new LargeWrites(leases, options.CarriesBulk, chunks),
             new PatchWriter(Updater, leases, blocks, after), _work, after);
-        _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, marks, storedNames, self,
-            options, after);
+        _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, marks, keys, pins,
+            storedNames, self, options, after);
 
-        FrontEndEvents events = new(Updater.Updates);
         LossLog log = new(warn);
         _open = new OpenInodeTable(cache.Inodes, mutator, events, self, _work);
         Losses = new LossTracker(cache.Inodes, _open, events, _work);
@@ -97,15 +104,18 @@ internal sealed class MountStack
         RangeOperations ranges = new(_writes, _open, attributes, seeks);
 
         BufferedEntropy nonces = new(options.Entropy);
-        EncryptedNames encryptedNames = new(nonces, marks, keys, storedNames, InodeReader, attributes, names);
-        EncryptedOpens encryptedOpens = new(nonces, keys, storedNames, encryptedNames, files, opens);
-        EncryptedXattrs encryptedXattrs = new(nonces, marks, keys, xattrs);
-        EncryptionLayer encrypted = new(marks, encryptedNames, new EncryptedListings(marks, keys, listings),
-            encryptedOpens, new EncryptedData(cache, keys, _writes, reader, blocks, contents, _work),
-            new EncryptedRanges(marks, _writes, _open, files, encryptedOpens, blocks, attributes, ranges, seeks),
-            encryptedXattrs, new KeyringOperations(options, marks, keys, mutator, storedNames),
-            new KeyRewriter(options, keys, leases, _writes, InodeReader, DirectoryReader, reader, blocks, storedNames,
-                encryptedNames, names, attributes, encryptedXattrs, seeks, events));
+        TrashGuard trash = new(pins, DirectoryReader, options.Subdirectory, warn);
+        EncryptedNames encryptedNames =
+            new(nonces, marks, keys, storedNames, pins, trash, InodeReader, attributes, names, warn);
+        EncryptedOpens encryptedOpens = new(nonces, keys, storedNames, encryptedNames, pins, trash, files, opens);
+        EncryptedXattrs encryptedXattrs = new(nonces, marks, keys, writeKeys, pins, xattrs);
+        EncryptionLayer encrypted = new(marks, encryptedNames, new EncryptedListings(marks, keys, pins, listings),
+            encryptedOpens, new EncryptedData(cache, writeKeys, _writes, reader, blocks, contents),
+            new EncryptedRanges(marks, _writes, _open, files, encryptedOpens, blocks, attributes, ranges, seeks,
+                writeKeys),
+            encryptedXattrs, new KeyringOperations(options, rpc, keys, writeKeys, pins, storedNames),
+            new KeyRewriter(options, keys, writeKeys, leases, _writes, InodeReader, DirectoryReader, reader, blocks,
+                storedNames, encryptedNames, names, attributes, encryptedXattrs, seeks, events));
         Files = new FileOperations(rpc, cache, leases, new CredentialSource(nowMicros), InodeReader, Statfs, removals,
             heartbeat, locks, attributes, xattrs, files, opens, contents, seeks, ranges,
             new QuotaOperations(ordered, mutator, files, opens, listings, attributes),
@@ -191,7 +201,16 @@ internal sealed class MountStack
     {
         Errno status = await _session.StartAsync();
         // Delivered later, they would overwrite what this mount does.
-        return status == Errno.Ok && _isLive && !await _queue.OpenAsync() ? Errno.EAGAIN : status;
+        if (status == Errno.Ok && _isLive && !await _queue.OpenAsync())
+        {
+            return Errno.EAGAIN;
+        }
+        if (status == Errno.Ok && _keepsPins)
+        {
+            // A directory that is missed here is pinned at its first use.
+            _ = await Files.Keyrings.VisitGrantedAsync(_self, renews: false, call: null);
+        }
+        return status;
     }
 
     /// <inheritdoc cref="MutationQueue.SaveUndelivered"/>

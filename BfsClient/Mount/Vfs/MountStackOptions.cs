@@ -58,6 +58,9 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>The client's key, which opens encrypted directories; null if the mount has none.</summary>
     public ClientKey? Key { get; init; }
 
+    /// <summary>The encrypted directories that this machine knows; null if only the mount remembers them.</summary>
+    public IPinStore? Pins { get; init; }
+
     /// <summary>For keys, salts and nonces.</summary>
     public IEntropy Entropy { get; init; } = new SystemEntropy();
 

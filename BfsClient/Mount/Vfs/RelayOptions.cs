@@ -30,6 +30,9 @@ public sealed record RelayOptions(string MountPoint, MountOptions Mount)
     /// <inheritdoc cref="BfsClient.Mount.Vfs.MountStackOptions.ChangeStore"/>
     internal BfsClient.Mount.WriteBack.IChangeStore? ChangeStore { get; init; }
 
+    /// <inheritdoc cref="BfsClient.Mount.Vfs.MountStackOptions.Pins"/>
+    internal BfsClient.Mount.Vfs.IPinStore? Pins { get; init; }
+
     /// <summary>The drive's serial number on Windows.</summary>
     public uint VolumeSerial { get; init; }
 }

@@ -16,7 +16,8 @@ internal readonly record struct StoredPlace(FileHandle Directory, byte[] Name, F
 /// Translates the names of programs into stored ones (docs/internals/encryption.md, "New keys"). Without the key a
 /// directory shows its stored names, which can be looked up and removed.
 /// </summary>
-internal sealed class StoredNames(KeyTable keys, Mutator mutator, DirectoryReader directories)
+internal sealed class StoredNames(KeyTable keys, WriteKeys writeKeys, PinnedRoots pins, Mutator mutator,
+    DirectoryReader directories)
 {
     /// <summary>Each further attempt follows a change of the directory's key, or a rewrite of the name.</summary>
     private const int MaxAttempts = 4;
@@ -37,7 +38,8 @@ internal sealed class StoredNames(KeyTable keys, Mutator mutator, DirectoryReade
         CallToken? call, Func<StoredPlace, ValueTask<Outcome<T>>> operation)
     {
         Outcome<FileKeys> known = await keys.GetAsync(cred, directory, isCurrent: false, call);
-        Outcome<StoredPlace> place = known.Failed ? known.Error
+        Errno status = known.Failed || LeadsOut(directory, name) ? known.Error : await pins.CheckAsync(cred, directory);
+        Outcome<StoredPlace> place = status != Errno.Ok ? status
             : await FindAsync(cred, directory, known.Value, name, adds, call);
         for (int attempt = 1; !place.Failed; attempt++)
         {
@@ -66,20 +68,17 @@ internal sealed class StoredNames(KeyTable keys, Mutator mutator, DirectoryReade
     public async ValueTask<Outcome<FileKeys>> RekeyAsync(Credentials cred, FileHandle directory, FileKeys known,
         CallToken? call)
     {
-        if (directory.IsOfSnapshot())
+        Errno status = await writeKeys.PrepareAsync(cred, known.Tree, directory, call);
+        if (status != Errno.Ok || known.Tree?.WriteKey is not { } key || key.Number < known.Mark.Key)
         {
-            return Errno.EROFS;
-        }
-        if (known.Tree?.WriteKey is not { } key || key.Number < known.Mark.Key)
-        {
-            return Errno.ENOKEY;
+            return status != Errno.Ok ? status : Errno.ENOKEY;
         }
         if (key.Number == known.Mark.Key)
         {
             return known;
         }
         OpaqueMutation rekey = new(FileOp.Rekey, cred, directory, [(byte)key.Number, 0, .. new byte[sizeof(long)]]);
-        Errno status = await mutator.MutateAsync(rekey, call);
+        status = await mutator.MutateAsync(rekey, call);
         return status != Errno.Ok ? status : await keys.GetAsync(cred, directory, rekey.Result.First.Encryption, call);
     }
 

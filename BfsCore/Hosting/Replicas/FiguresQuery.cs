@@ -93,6 +93,9 @@ internal sealed class FiguresQuery(ReplicaId id, UdpTransport transport, EventLo
         figures[Figure.SnapshotBytes] = facts.SnapshotBytes;
         figures[Figure.Quotas] = facts.Quotas;
         figures[Figure.FullestQuotaPercent] = facts.FullestQuotaPercent;
+        figures[Figure.EncryptedDirectories] = facts.Encryption?.Directories;
+        figures[Figure.EncryptedWithFormerClients] = facts.Encryption?.WithFormerClients;
+        figures[Figure.EncryptedWithoutClients] = facts.Encryption?.WithoutClients;
     }
 
     private void AddChunks(ReplicaFigures figures, ClusterConfig settings, ChunkHealth health)

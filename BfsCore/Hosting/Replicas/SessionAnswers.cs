@@ -66,7 +66,7 @@ internal sealed class SessionAnswers : IStatusQuery
         if (NowMicros - _factsMicros >= FactsMicros)
         {
             _factsMicros = NowMicros;
-            _facts = Read(() => _service?.ReadFacts());
+            _facts = Read(() => _service?.ReadFacts(_replica.MembersInForce.Clients));
         }
         return _facts;
     }

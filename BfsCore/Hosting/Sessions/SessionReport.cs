@@ -17,7 +17,7 @@ internal interface ISessionState
     SnapshotList? ReadSnapshots(int version, long clockNanos);
 
     /// <summary>Reads what health checks need, in the same way.</summary>
-    DriveFacts ReadFacts();
+    DriveFacts ReadFacts(IReadOnlyList<ClientInfo> clients);
 }
 
 /// <summary>What one replica says of the sessions.</summary>

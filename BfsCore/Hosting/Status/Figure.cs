@@ -87,4 +87,9 @@ internal enum Figure : ushort
 
     /// <summary>Messages since its start, without retransmitted packets.</summary>
     SentToClientsBytes = 31,
+
+    /// <summary>This and the next two are the <see cref="Sessions.EncryptionFacts"/>, if those are known.</summary>
+    EncryptedDirectories = 32,
+    EncryptedWithFormerClients = 33,
+    EncryptedWithoutClients = 34,
 }

@@ -35,8 +35,8 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
     public ClientInfo? Rights { get; init; }
 
     /// <summary>
-    /// All clients as of this state, the revoked ones too. Given with chores (<see cref="IService.HasChoresIn"/>); null
-    /// elsewhere.
+    /// All clients as of this state, the revoked ones too; null if the membership is fixed. Also given to
+    /// <see cref="IService.HasChoresIn"/>.
     /// </summary>
     public IReadOnlyList<ClientInfo>? Clients { get; init; }
 

@@ -374,7 +374,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
             ElapsedNanos = _time.Elapsed,
             SpaceLimit = Replies.SpaceLimit,
             Rights = rights,
-            Clients = rights is null ? members.InForce.Clients : null,
+            Clients = members.InForce.Clients,
             Version = _version,
             DataFragments = Settings.DataFragments,
         };
@@ -436,6 +436,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
                     ElapsedNanos = time.Elapsed,
                     SpaceLimit = Replies.SpaceLimit,
                     Rights = rights,
+                    Clients = members.InForce.Clients,
                     Version = version,
                 }, request.Operation, _result);
         }

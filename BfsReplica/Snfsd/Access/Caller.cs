@@ -24,6 +24,9 @@ internal ref struct Caller
     /// <summary>Lists the users that the client may act as.</summary>
     private ClientInfo _client;
 
+    /// <summary>All clients of the cluster, the revoked ones too; null for the replicas' own work.</summary>
+    public IReadOnlyList<ClientInfo>? Clients;
+
     /// <summary>Agreed elapsed time, for timeouts.</summary>
     public long ElapsedNanos;
 
@@ -230,6 +233,7 @@ internal ref struct Caller
             return Errno.EINVAL;
         }
         caller._client = context.Rights ?? config.Clients[caller.Client];
+        caller.Clients = context.Clients ?? config.Clients;
         if (caller._client.RootSquash && caller.Uid == 0)
         {
             caller.Uid = caller.Gid = FileLimits.Nobody;

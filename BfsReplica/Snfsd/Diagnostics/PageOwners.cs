@@ -174,6 +174,11 @@ public static class PageOwners
                     entry = volume.Shared.Describe(entry).Next;
                 }
             }
+            if (OnBlock(volume.Super.Annex[(int)AnnexPage.Keyrings], PageKind.Snapshots, null))
+            {
+                FindTable(volume.Keyrings.Files.Records, PageKind.Snapshots);
+                FindTable(volume.Keyrings.Files.Copies, PageKind.Snapshots);
+            }
             foreach (long block in volume.Super.Annex)
             {
                 OnBlock(block, PageKind.Snapshots, null);

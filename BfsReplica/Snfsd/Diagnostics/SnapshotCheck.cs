@@ -23,7 +23,7 @@ internal sealed class SnapshotCheck(Volume volume, BlockCheck blocks, ChunkTable
         ReadOnlySpan<long> annex = volume.Super.Annex;
         for (int page = 0; page < annex.Length; page++)
         {
-            if (page != (int)AnnexPage.Chunks && annex[page] is not 0 and var block)
+            if ((AnnexPage)page is not (AnnexPage.Chunks or AnnexPage.Keyrings) && annex[page] is not 0 and var block)
             {
                 blocks.Reference("the annex", block, Reach.Wide);
             }

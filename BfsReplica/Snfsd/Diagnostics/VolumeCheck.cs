@@ -24,7 +24,9 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, Workspace works
         var maps = new ChunkMapCheck(volume, _blocks, chunks, problems);
         var lists = new ListCheck(volume, _blocks, maps, workspace, problems);
         var quotas = new QuotaRecount(volume, _blocks, problems);
+        var keyrings = new KeyringCheck(volume, _blocks, problems);
         problems.Try("the table of chunks", chunks.ReadTables);
+        problems.Try("the table of keyrings", keyrings.ReadTable);
         problems.Try("the list of deferred frees", lists.CheckDeferred);
         problems.Try("the list of locks", lists.CheckLocks);
         problems.Try("the table of delegations", lists.CheckDelegation);
@@ -39,6 +41,7 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, Workspace works
             CheckParents(number, inode);
             lists.CheckMembership(number, inode);
             quotas.Charge(number, inode);
+            keyrings.Check(number, inode);
             onInode();
         }
         quotas.Compare();

@@ -21,7 +21,11 @@ internal sealed class WorkBudget
     /// <summary>New blocks of one change beyond its data. A write that a mount predicts takes at most 3.</summary>
     private const int MaxBlocksBesideData = 8;
 
+    /// <summary>Encrypted directories and their parents that the renames of a request visit.</summary>
+    private const int MaxAboveRoots = 16 * KeyringTable.MaxRecords;
+
     private int _files;
+    private int _aboveRoots;
     private int _forDrive;
     private int _forDisks;
     private int _ancestors;
@@ -30,13 +34,19 @@ internal sealed class WorkBudget
     /// <summary>How many more parents may be visited.</summary>
     public ref int Ancestors => ref _ancestors;
 
+    /// <summary>The same in the search for encrypted directories below a moved one.</summary>
+    public ref int AboveRoots => ref _aboveRoots;
+
     /// <summary>The current change was stopped by <see cref="MayAllocate"/>.</summary>
     public bool IsTooScattered { get; private set; }
 
-    public void BeginRequest(int version) =>
+    public void BeginRequest(int version)
+    {
+        _aboveRoots = MaxAboveRoots;
         (_files, _forDrive, _forDisks, _ancestors) = Feature.BoundedWork.IsIn(version)
             ? (MaxFreedFiles, MaxFreedForDrive, MaxFreedForDisks, MaxAncestors)
             : (int.MaxValue, int.MaxValue, int.MaxValue, int.MaxValue);
+    }
 
     /// <param name="allocated"><see cref="Zones.Allocated"/>.</param>
     /// <param name="changeBytes">The length of an operation that is part of a Changes; null for no limit.</param>

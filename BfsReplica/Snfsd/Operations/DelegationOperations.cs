@@ -41,7 +41,8 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     {
         volume.FindOwnDelegation(caller.Client);
         if ((op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.GetSnapshots
-            && volume.Has(Feature.Snapshots)) || (op == FileOp.CountChanges && volume.Has(Feature.CountedChanges)))
+            && volume.Has(Feature.Snapshots)) || (op == FileOp.CountChanges && volume.Has(Feature.CountedChanges))
+            || (op == FileOp.FindGrants && volume.Has(Feature.LastingKeyrings)))
         {
             return true;
         }

@@ -1,16 +1,22 @@
+using BfsCore.Crypto;
 using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
 /// <summary>SetKeyring and Rekey (docs/internals/encryption.md, "New keys").</summary>
-internal sealed class KeyOperations(Volume volume, HandleResolver handles, XattrStore xattrs, Timestamps times)
+internal sealed class KeyOperations(Volume volume, HandleResolver handles, SpaceCheck space, XattrStore xattrs,
+    Timestamps times, ClientFingerprints fingerprints)
 {
     public Errno SetKeyring(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         (FileHandle handle, uint identifier, ulong salt) = (reader.Handle(), reader.U32(), reader.U64());
-        ReadOnlySpan<byte> bytes = reader.ToEnd();
+        bool isLasting = volume.Has(Feature.LastingKeyrings);
+        int signatureBytes = isLasting && !caller.IsOfReplicas ? KeyringLayout.SignatureBytes : 0;
+        ReadOnlySpan<byte> bytes = reader.Bytes(Math.Max(0, reader.Remaining - signatureBytes));
+        ReadOnlySpan<byte> signature = reader.ToEnd();
         var keyring = new KeyringLayout(bytes);
-        if (!reader.Ok || !keyring.IsWellFormed || salt >> EncryptionMark.SaltBits != 0)
+        if (!reader.Ok || !keyring.IsWellFormed || salt >> EncryptionMark.SaltBits != 0
+            || (keyring.HasLaterRecovery && !isLasting))
         {
             return Errno.EINVAL;
         }
@@ -19,6 +25,15 @@ internal sealed class KeyOperations(Volume volume, HandleResolver handles, Xattr
         if (status == Errno.Ok)
         {
             status = Check(volume.GetInode(number), mark, keyring, caller);
+        }
+        if (status == Errno.Ok && signatureBytes > 0)
+        {
+            status = CheckSigned(number, mark, keyring, signature);
+        }
+        if (status == Errno.Ok && isLasting && !volume.Keyrings.HasLive(handle))
+        {
+            // With the block of the extended attributes.
+            status = space.HasBlocks(KeyringTable.MaxNewBlocks + 1, caller) ? Errno.Ok : Errno.ENOSPC;
         }
         if (status == Errno.Ok)
         {
@@ -29,6 +44,10 @@ internal sealed class KeyOperations(Volume volume, HandleResolver handles, Xattr
             return status;
         }
         xattrs.Store(number, KeyringLayout.AttributeName, bytes, isPresent: true);
+        if (isLasting)
+        {
+            volume.Keyrings.Store(handle, mark, keyring);
+        }
         byte first = Math.Max(mark.FirstKey, volume.GetInode(number).Encryption.FirstKey);
         return SetMark(number, mark with { FirstKey = Math.Min(first, mark.Key) }, caller, ref body);
     }
@@ -80,7 +99,10 @@ internal sealed class KeyOperations(Volume volume, HandleResolver handles, Xattr
 
     private Errno Check(in Inode directory, EncryptionMark mark, scoped KeyringLayout keyring, scoped in Caller caller)
     {
-        if (!caller.Owns(directory) || directory.IsProtected)
+        KeyringLayout present = XattrEntries.KeyringOf(volume, directory);
+        bool mayChange = (caller.Owns(directory) && !directory.IsProtected)
+            || (caller.May(directory, Permission.Write) && DropsOnlyFormerClients(present, keyring, caller));
+        if (!mayChange)
         {
             return Errno.EPERM;
         }
@@ -96,9 +118,49 @@ internal sealed class KeyOperations(Volume volume, HandleResolver handles, Xattr
         {
             return Errno.EEXIST;
         }
-        var present = new KeyringLayout(XattrEntries.ValueOf(volume, directory, KeyringLayout.AttributeName));
         bool isNext = caller.IsOfReplicas || (present.IsWellFormed && keyring.Serial == unchecked(present.Serial + 1));
         return isNext && keyring.Continues(present) ? Errno.Ok : Errno.EAGAIN;
+    }
+
+    /// <summary>Whether a keyring only adds the key that the departure of a client has made necessary.</summary>
+    private bool DropsOnlyFormerClients(KeyringLayout present, scoped KeyringLayout next, scoped in Caller caller)
+    {
+        if (!volume.Has(Feature.LastingKeyrings) || caller.IsOfReplicas || !present.IsWellFormed)
+        {
+            return false;
+        }
+        List<byte[]> staying = fingerprints.Of(caller.Clients!).KeysGrantedBy(present);
+        List<byte[]> granted = fingerprints.KeysGrantedBy(next);
+        return staying.Count < present.Grants && next.Keys == present.Keys + 1 && next.Grants == staying.Count
+            && granted.SequenceEqual(staying) && next.RecoveryPublicKey.SequenceEqual(present.RecoveryPublicKey);
+    }
+
+    /// <summary>
+    /// Only a holder of the newest key changes a keyring, and nobody takes the key from a client without a new one. A
+    /// new root must not pass for one that the drive or a snapshot has.
+    /// </summary>
+    private Errno CheckSigned(uint number, EncryptionMark mark, scoped KeyringLayout next,
+        scoped ReadOnlySpan<byte> signature)
+    {
+        KeyringLayout present = XattrEntries.KeyringOf(volume, volume.GetInode(number));
+        ReadOnlySpan<byte> signer = present.IsWellFormed ? present.AgreementPublicKey : next.AgreementPublicKey;
+        if (!PublicKeys.Verify(signer, next.SignedFor(volume.HandleOf(number)), signature))
+        {
+            return Errno.ENOKEY;
+        }
+        if (!present.IsWellFormed)
+        {
+            return volume.Keyrings.CheckNew(mark);
+        }
+        if (RestoreJobs.HasPlan(volume) && volume.Keyrings.RootsOf(mark).Count() > 1)
+        {
+            // The restore is about to remove one of the copies, and the change with it.
+            return Errno.EBUSY;
+        }
+        bool onlyAddsGrants = next.AllGrants.StartsWith(present.AllGrants)
+            && next.AgreementPublicKey.SequenceEqual(present.AgreementPublicKey)
+            && next.RecoveryPublicKey.SequenceEqual(present.RecoveryPublicKey);
+        return next.Keys > present.Keys || onlyAddsGrants ? Errno.Ok : Errno.EINVAL;
     }
 
     private bool HasUserAttributes(in Inode directory)

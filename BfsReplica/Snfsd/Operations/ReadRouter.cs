@@ -18,7 +18,7 @@ internal sealed class ReadRouter(Volume volume, LookupOperations lookups, ReadOp
     public static bool IsReadOnly(FileOp op) => op is FileOp.Lookup or FileOp.GetAttr or FileOp.Readlink or FileOp.Read
         or FileOp.Readdir or FileOp.Statfs or FileOp.Access or FileOp.Open or FileOp.GetLocks
         or FileOp.GetExtended or FileOp.ListExtended or FileOp.Seek or FileOp.GetQuotas or FileOp.GetSnapshots
-        or FileOp.MapChunks or FileOp.ReadMasked;
+        or FileOp.MapChunks or FileOp.ReadMasked or FileOp.GetGrants or FileOp.FindGrants;
 
     public Errno Route(FileOp op, ref WireReader reader, scoped in Caller caller, ResultPages? pages,
         ref WireWriter body) => op switch

@@ -22,6 +22,10 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
             volume.ChangeInode(parent).Nlink--;
             inode.Nlink = 0;
             trees.OnDirectoryRemoved(number, inode);
+            if (inode.Encryption.IsRoot)
+            {
+                volume.Keyrings.NoteRemoved(new FileHandle(number, inode.Generation));
+            }
             // It may stay open for longer than its parent exists.
             inode.Parent = FileHandle.Root.Inode;
         }

@@ -216,7 +216,8 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
             && trees.CheckRename(a.From, a.To, a.Source, a.IsExchange ? a.Target : 0, ref budget.Ancestors)
                 is not Errno.Ok and var refusal)
         {
-            return refusal;
+            // After EXDEV, mv would copy an encrypted directory into a plain one.
+            return refusal == Errno.EXDEV && MayHoldRoot(a.Source) ? Errno.EPERM : refusal;
         }
         if (a.Target != 0)
         {
@@ -232,6 +233,30 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         }
         return !(caller.Has(Rule.RenameOnFullDrive) && directories.HasRoom(to, a.NewName))
             && !space.HasBlocks(Directory.MaxNewBlocks, caller, forName: true) ? Errno.ENOSPC : Errno.Ok;
+    }
+
+    /// <summary>Whether a file is an encrypted directory's root, or may have one below it.</summary>
+    private bool MayHoldRoot(uint number)
+    {
+        ref readonly Inode moved = ref volume.GetInode(number);
+        if (!volume.Has(Feature.LastingKeyrings) || !moved.IsDirectory || moved.IsEncrypted)
+        {
+            return volume.Has(Feature.LastingKeyrings) && moved.Encryption.IsRoot;
+        }
+        if (!KeyringScan.IsComplete(volume))
+        {
+            return true;
+        }
+        for (int index = 0; index < volume.Keyrings.Count; index++)
+        {
+            KeyringRecord record = volume.Keyrings[index];
+            if (--budget.AboveRoots < 0
+                || (record.IsLive && volume.IsInside(record.Root.Inode, number, ref budget.AboveRoots) != false))
+            {
+                return true;
+            }
+        }
+        return false;
     }
 
     private Errno Move(in Arguments a, scoped in Caller caller, ref WireWriter body)

@@ -9,13 +9,30 @@ internal static class FactReader
     /// <summary>A few milliseconds.</summary>
     private const int MaxQuotasRead = 16_384;
 
-    public static DriveFacts Read(Volume volume, QuotaTable quotas)
+    public static DriveFacts Read(Volume volume, QuotaTable quotas, ClientFingerprints clients)
     {
         ref readonly SnapshotState snapshots = ref volume.Super.Snapshots;
         int newest = volume.Catalog.Before(volume.Catalog.Count);
         return new DriveFacts(volume.Super.IsSealed, snapshots.Readable,
             newest < 0 ? 0 : volume.Catalog[newest].ClockNanos, PeriodSecondsOf(snapshots.Schedule),
-            snapshots.HeldBlocks * Volume.BlockBytes, volume.Super.QuotaCount, FullestPercent(volume, quotas));
+            snapshots.HeldBlocks * Volume.BlockBytes, volume.Super.QuotaCount, FullestPercent(volume, quotas),
+            KeyringScan.IsComplete(volume) ? CountKeyrings(volume.Keyrings, clients) : null);
+    }
+
+    private static EncryptionFacts CountKeyrings(KeyringTable table, ClientFingerprints clients)
+    {
+        long directories = 0, withFormer = 0, without = 0;
+        for (int index = 0; index < table.Count; index++)
+        {
+            if (table[index].IsLive && table.KeyringAt(index) is { IsWellFormed: true } keyring)
+            {
+                int present = clients.KeysGrantedBy(keyring).Count;
+                directories++;
+                withFormer += present < keyring.Grants ? 1 : 0;
+                without += present == 0 ? 1 : 0;
+            }
+        }
+        return new EncryptionFacts(directories, withFormer, without);
     }
 
     private static long PeriodSecondsOf(SnapshotSchedule schedule) => schedule switch

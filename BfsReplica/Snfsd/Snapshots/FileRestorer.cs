@@ -347,7 +347,7 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
             }
             if (IsKeyring(wanted, at))
             {
-                RestoreKeyring(file, XattrEntries.ValueAt(wanted, at));
+                RestoreKeyring(file, new KeyringLayout(XattrEntries.ValueAt(wanted, at)));
             }
             else
             {
@@ -361,16 +361,21 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
     private static bool IsKeyring(ReadOnlySpan<byte> all, int at) =>
         XattrEntries.NameAt(all, at).SequenceEqual(KeyringLayout.AttributeName);
 
-    /// <summary>A keyring with later keys stays: a restore must not undo a revocation.</summary>
-    private void RestoreKeyring(FileHandle root, ReadOnlySpan<byte> wanted)
+    /// <summary>
+    /// A root keeps its keyring, and one that was created again gets its last. Before version 10 it kept only a
+    /// keyring with later keys.
+    /// </summary>
+    private void RestoreKeyring(FileHandle root, KeyringLayout wanted)
     {
-        ReadOnlySpan<byte> present =
-            XattrEntries.ValueOf(volume, volume.PeekInode(root.Inode), KeyringLayout.AttributeName);
-        if (new KeyringLayout(wanted).Continues(new KeyringLayout(present)))
+        ref readonly Inode live = ref volume.PeekInode(root.Inode);
+        KeyringLayout present = XattrEntries.KeyringOf(volume, live);
+        if (volume.Has(Feature.LastingKeyrings) ? present.IsWellFormed : !wanted.Continues(present))
         {
-            client.Unprotect(root);
-            client.SetKeyring(root, wanted);
+            return;
         }
+        KeyringLayout last = volume.Keyrings.Successor(live.Encryption, wanted);
+        client.Unprotect(root);
+        client.SetKeyring(root, last.IsWellFormed ? last.Bytes : wanted.Bytes);
     }
 
     private static bool HaveSameEntries(ReadOnlySpan<byte> wanted, ReadOnlySpan<byte> present)

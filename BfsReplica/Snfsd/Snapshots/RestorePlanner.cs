@@ -19,6 +19,7 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
     private readonly RestoreWalk _walk = new(volume, source);
     private readonly Directory _presentDirectories = new(present);
     private readonly FileRestorer _files = new(present, source, client);
+    private readonly RestoreKeyrings _keyrings = new(volume, source, present, client);
 
     /// <summary>Where a name belongs.</summary>
     /// <param name="Occupant">The file that has the name now; 0: none.</param>
@@ -85,6 +86,10 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
             // Programs would go on writing there, in plaintext. The drive's root cannot be replaced at all.
             client.Fail(Errno.EXDEV);
             return;
+        }
+        if (wanted.Encryption.IsRoot && _keyrings.CheckRoot(entry.Inode, kept))
+        {
+            _walk.Note(RestoreNoteKind.EarlierGrants, entry.Name);
         }
         long content = kept == 0 ? 0 : ContentCostOf(entry.Inode, kept);
         if (!client.IsOk)

@@ -12,6 +12,7 @@ internal sealed class RestoreSurvey(Volume volume, Volume source, Volume present
 {
     private readonly RestoreWalk _walk = new(volume, present);
     private readonly Directory _sourceDirectories = new(source);
+    private readonly RestoreKeyrings _keyrings = new(volume, source, present, client);
 
     private ref RestoreJob Job => ref RestoreJobs.Change(volume);
 
@@ -45,6 +46,7 @@ internal sealed class RestoreSurvey(Volume volume, Volume source, Volume present
         cost.AddDirectory(present.PeekInode(container));
         (cost.NewInodes, cost.AddedNames) = (Job.MissingAncestors, Job.MissingAncestors);
         (cost.Directories, cost.XattrBlocks) = (cost.Directories + Job.MissingAncestors, Job.MissingAncestors);
+        _keyrings.CheckAncestors();
         _walk.Begin(RestoreStage.Surveying);
     }
 
@@ -52,6 +54,7 @@ internal sealed class RestoreSurvey(Volume volume, Volume source, Volume present
     {
         if (_walk.Current(Job.PresentTop) is { } entry)
         {
+            _keyrings.CheckPresentRoot(entry);
             Note(entry);
             _walk.Pass(entry);
         }

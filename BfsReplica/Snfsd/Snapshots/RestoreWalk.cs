@@ -74,14 +74,27 @@ internal sealed class RestoreWalk(Volume volume, Volume tree)
             return;
         }
         byte[] path = name is null || IsAtTop ? [] : [(byte)'/', .. name];
-        uint at = Job.Directory;
-        for (int depth = Job.Depth; depth > 1 && path.Length <= RestoreNotes.MaxPathBytes; depth--)
+        foreach (byte[] above in NamesUpwards())
         {
-            uint parent = tree.PeekInode(at).Parent;
-            path = [(byte)'/', .. Directories.NameOf(tree.PeekInode(parent), this[at].After.Key, at)!, .. path];
-            at = parent;
+            path = [(byte)'/', .. above, .. path];
+            if (path.Length > RestoreNotes.MaxPathBytes)
+            {
+                break;
+            }
         }
         path = [.. RestoreJobs.PathOf(volume), .. path];
         RestoreNotes.Add(volume, kind, path.AsSpan().TrimStart((byte)'/'));
+    }
+
+    /// <summary>The names of the current directory and of those above it, without the path's last name.</summary>
+    public IEnumerable<byte[]> NamesUpwards()
+    {
+        uint at = Job.Directory;
+        for (int depth = Job.Depth; depth > 1; depth--)
+        {
+            uint parent = tree.PeekInode(at).Parent;
+            yield return Directories.NameOf(tree.PeekInode(parent), this[at].After.Key, at)!;
+            at = parent;
+        }
     }
 }

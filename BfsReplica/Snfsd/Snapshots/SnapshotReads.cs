@@ -22,7 +22,8 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
 
     /// <param name="arguments">A copy of the reader, positioned at the operation's arguments.</param>
     public bool Serves(FileOp op, WireReader arguments) => arguments.Handle().IsOfSnapshot()
-        && (op == FileOp.Fsync || (ReadRouter.IsReadOnly(op) && op != FileOp.GetSnapshots))
+        && (op == FileOp.Fsync || (ReadRouter.IsReadOnly(op) && op is not (FileOp.GetSnapshots
+            or FileOp.GetGrants or FileOp.FindGrants)))
         && volume.Has(op is FileOp.MapChunks or FileOp.ReadMasked ? Feature.Chunks : Feature.Snapshots);
 
     public Errno Execute(FileOp op, ref WireReader reader, Caller caller, ResultPages? pages, ref WireWriter body)

@@ -12,6 +12,7 @@ internal enum AnnexPage
     Quotas = 4,
     BlockTurns = 5,
     ChangeCounts = 6,
+    Keyrings = 7,
 }
 
 /// <summary>

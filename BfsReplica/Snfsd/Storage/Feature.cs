@@ -152,6 +152,9 @@ internal enum Feature
 
     /// <summary>A recall waits for a holder that keeps working; see <see cref="RecallDeadline"/>.</summary>
     PatientRecalls = 10,
+
+    /// <summary>Keyrings are signed, and outlast their directories; see <see cref="KeyringTable"/>.</summary>
+    LastingKeyrings = 10,
 }
 
 /// <summary>

@@ -148,6 +148,9 @@ internal struct Superblock
     /// <summary>When its holder last sent a request during that recall.</summary>
     public long HeardNanos;
 
+    /// <summary>The inode at which the <see cref="KeyringScan"/> continues; 0 before it has begun.</summary>
+    public uint KeyringsScannedTo;
+
     public readonly bool IsSealed => SealedNanos != 0;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>

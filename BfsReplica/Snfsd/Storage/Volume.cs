@@ -62,6 +62,7 @@ internal sealed class Volume
         Chunks = new ChunkTable(this);
         References = new ChunkReferences(this, Chunks);
         Shares = new QuotaShares(this);
+        Keyrings = new KeyringTable(this);
     }
 
     public Zones Zones { get; }
@@ -75,6 +76,8 @@ internal sealed class Volume
     public ChunkReferences References { get; }
 
     public QuotaShares Shares { get; }
+
+    public KeyringTable Keyrings { get; }
 
     public ref readonly VolumeLayout Layout => ref _layout;
 

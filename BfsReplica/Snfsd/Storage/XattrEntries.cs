@@ -35,6 +35,10 @@ internal static class XattrEntries
         return Find(all, name) is >= 0 and var at ? ValueAt(all, at) : default;
     }
 
+    /// <summary>Not well-formed unless the inode is a root that has one.</summary>
+    public static KeyringLayout KeyringOf(Volume volume, in Inode inode) =>
+        new(ValueOf(volume, inode, KeyringLayout.AttributeName));
+
     /// <returns>The offset of the entry with this name; -1 if there is none.</returns>
     public static int Find(scoped ReadOnlySpan<byte> all, scoped ReadOnlySpan<byte> name)
     {

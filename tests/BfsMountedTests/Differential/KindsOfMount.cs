@@ -51,7 +51,7 @@ public sealed class KindsOfMount : IDisposable
         }
         if (kind.HasFlag(MountKind.Encrypted))
         {
-            drive.Cluster.Work(top, $"dotnet {ClusterFixture.Program} encryption grant . {client} < /dev/null");
+            drive.Cluster.Grant(top, client);
         }
         if (kind.HasFlag(MountKind.Quota))
         {

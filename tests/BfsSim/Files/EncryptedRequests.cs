@@ -28,8 +28,9 @@ internal static class EncryptedRequests
     public static byte[] Rename(FileHandle parent, byte[] name, FileHandle newParent, byte[] newName) =>
         On(FileOp.Rename, parent, [.. Name(name), .. U64(newParent.Packed), .. Name(newName), 0, 0, 0, 0, 0, 0]);
 
-    public static byte[] SetKeyring(FileHandle root, EncryptionMark mark, ReadOnlySpan<byte> keyring) =>
-        On(FileOp.SetKeyring, root, [.. mark.ToArchive(), .. keyring]);
+    public static byte[] SetKeyring(FileHandle root, byte[] arguments) => On(FileOp.SetKeyring, root, arguments);
+
+    public static byte[] GetGrants(FileHandle root) => On(FileOp.GetGrants, root, []);
 
     /// <summary>Leaves the directory's first key unchanged.</summary>
     public static byte[] Rekey(FileHandle directory, int key) => On(FileOp.Rekey, directory, [(byte)key, 0, .. U64(0)]);

@@ -52,6 +52,7 @@ internal sealed class EncryptedWorkload(SharedKeys keys, FileWorkload plain, Sim
             4 => SetKeyring(root.Handle, random.Between(1, Math.Min(root.Encryption.Key + 1, SharedKeys.Count))),
             5 => On(directory, EncryptedRequests.Rekey(directory.Handle, root.Encryption.Key), Remember),
             6 => WriteWholeBlocks(file),
+            7 => On(root, EncryptedRequests.GetGrants(root.Handle)),
             < 11 => Patch(file, (ulong)random.Below(Blocks), version: 0, flags: 0),
             _ => WithoutKey(),
         };
@@ -111,8 +112,16 @@ internal sealed class EncryptedWorkload(SharedKeys keys, FileWorkload plain, Sim
 
     /// <summary>Also sends keyrings that are out of date, as a revoked client would.</summary>
     private WorkStep SetKeyring(FileHandle root, int keyCount) =>
-        new(EncryptedRequests.SetKeyring(root, keys.RootMark, keys.KeyringWith(keyCount)), result =>
+        SetKeyring(root, keyCount, keys.ArgumentsFor(root, keyCount), isSigned: true);
+
+    private WorkStep SetKeyring(FileHandle root, int keyCount, byte[] arguments, bool isSigned) =>
+        new(EncryptedRequests.SetKeyring(root, arguments), result =>
         {
+            // Version 9 takes no signature.
+            if (StatusOf(result) == Errno.EINVAL && isSigned)
+            {
+                return SetKeyring(root, keyCount, arguments[..^KeyringLayout.SignatureBytes], isSigned: false);
+            }
             if (StatusOf(result) == Errno.Ok && keyCount > 1)
             {
                 count(NewKey);

@@ -28,4 +28,8 @@ internal sealed class SharedKeys
     public EncryptionMark RootMark { get; }
 
     public ReadOnlySpan<byte> KeyringWith(int keys) => _keyrings[keys - 1].Bytes;
+
+    /// <summary>Those of a SetKeyring, signed by the holder of the keyring before it.</summary>
+    public byte[] ArgumentsFor(FileHandle root, int keys) =>
+        _keyrings[keys - 1].ToArguments(root, RootMark, Chain[Math.Max(1, keys - 1)]);
 }

@@ -45,12 +45,14 @@ internal sealed class MountCluster : IDisposable
         }
         // The administrator evicts. The file service also takes snapshots only if an administrator could delete them.
         ClusterConfig config = options.BuildConfig(driveBytes);
+        KeySigner?[] keys = [.. config.Clients.Select(_ => hasKeys ? RecoveryKey.Generate(random).CreatePair() : null)];
         config = config with
         {
             Administrator = AdministratorKey.PublicKey,
             Data = data,
             // A place without a key counts as free. To the simulated key exchange, zeros are a founding key.
-            Clients = [.. config.Clients.Select(c => c with { PublicKey = new byte[PublicKeys.PointBytes] })],
+            Clients = [.. config.Clients.Select((client, i) =>
+                client with { PublicKey = keys[i]?.PublicKey ?? new byte[PublicKeys.PointBytes] })],
         };
         ulong secret = random.NextUInt64();
         // The other profiles check the replicas' agreement.
@@ -59,10 +61,17 @@ internal sealed class MountCluster : IDisposable
         MountOptions[] each = [.. mounts];
         _newMount = (i, client) => new MountNode(i, each[i], config, Network, client, events,
             new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new());
-        Mounts = [.. each.Select((_, i) =>
-            _newMount(i, new MountClient(NewKeys(), hasKeys ? RecoveryKey.Generate(random).CreatePair() : null)))];
+        Mounts = [.. each.Select((_, i) => _newMount(i, new MountClient(NewKeys(), keys[i])))];
 
-        IKeyExchange NewKeys() => new SimKeyExchange(config.N, secret);
+        IKeyExchange NewKeys()
+        {
+            SimKeyExchange exchange = new(config.N, secret);
+            foreach (ClientInfo client in config.Clients)
+            {
+                exchange.Replace(client.Id.Value, client.PublicKey);
+            }
+            return exchange;
+        }
     }
 
     /// <summary>For threads that belong to no machine.</summary>

@@ -34,18 +34,15 @@ internal sealed class KeyChanges(Run run, Clients clients)
         string quiet = $"{Top}/{_changes}";
         clients.Founder(variant).Insist("rekey", "mkdir -p $1; seq 50000 >$0; sync $0", quiet, Top);
         Client author = clients.Founder(variant).Client;
-        // A guest may not act as root, so its unlock has given it no grant, and opens no later key.
-        foreach (Mount guest in clients.Working.Where(mount => mount.Client.IsGuest))
+        int revocations = clients.Revocations;
+        if (_changes % 2 == 0)
         {
-            author.Machine.Insist("encryption grant", author.MountPoint, $"{guest.Client.Id}");
+            author.Machine.Insist("encryption rotate", author.MountPoint);
         }
-        string[] arguments = [author.MountPoint, $"{Clients.FreshClient}"];
-        // Both are repeated, because a revocation that has timed out may have removed the grant.
-        run.Retry($"bfs encryption revoke on {author.Machine.Name}", () =>
+        else
         {
-            author.Machine.Insist("encryption grant", arguments);
-            return author.Machine.Bfs("encryption revoke", arguments) is { Failed: true } failed ? failed.Output : null;
-        });
+            Revoke(author, Clients.FreshClient);
+        }
         if (variant / 2 % 2 == 0)
         {
             return new ActiveFault("started a new key", Check: () => CheckQuietFile(quiet, variant, hasOldKey: true));
@@ -62,12 +59,19 @@ internal sealed class KeyChanges(Run run, Clients clients)
             // It may fail, because it leaves the files that keep changing.
             Outcome outcome = rewrite.GetAwaiter().GetResult();
             run.Say($"  bfs rewrite: {outcome.Output.Split('\n')[^1]}");
-            CheckQuietFile(quiet, variant, hasOldKey: outcome.Failed ? null : false);
+            CheckQuietFile(quiet, variant,
+                hasOldKey: outcome.Failed || clients.Revocations > revocations ? null : false);
         });
     }
 
+    /// <summary>Both are repeated, because a revocation that has timed out may have removed the grant.</summary>
+    private void Revoke(Client author, int client) => run.Retry($"bfs encryption revoke on {author.Machine.Name}", () =>
+        DriveEncryption.TryGrant(author, client)
+        ?? (author.Machine.Bfs("encryption revoke", author.MountPoint, $"{client}") is { Failed: true } failed
+            ? failed.Output : null));
+
     /// <summary>Another mount moves a file that nothing else has changed since before the new key.</summary>
-    /// <param name="hasOldKey">Null if an interrupted rewrite may have moved it.</param>
+    /// <param name="hasOldKey">Null if the rewrite was interrupted, or a guest's revocation has added a key.</param>
     private void CheckQuietFile(string path, int variant, bool? hasOldKey)
     {
         Mount mount = clients.Founder(variant + 1);

@@ -46,7 +46,11 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     /// <summary>Files of snapshots, which the readers are to read too.</summary>
     public string[] SnapshotFiles { get; set; } = [];
 
-    public bool HasPlace => _guests < cluster.SpareClients;
+    public bool HasPlace => _guests < cluster.SpareClients
+        && (!run.Options.IsEncrypted || _guests < DriveEncryption.MaxGuests);
+
+    /// <summary>How many guests were revoked. On an encrypted drive each starts a new key.</summary>
+    public int Revocations => _revoked.Count;
 
     /// <summary>The invitation that was used last.</summary>
     public string? LastInvitation { get; private set; }
@@ -273,6 +277,11 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         Client guest = enroll(["--uid", $"{Client.GuestUser}", "--uid", $"{Client.Nobody}", "--root-squash"]);
         _guests++;
         Mount mount = Attach(guest);
+        if (run.Options.IsEncrypted)
+        {
+            // A guest may not act as root, so its unlock has given it no grant, and opens no later key.
+            run.Retry($"bfs encryption grant {guest.Id}", () => DriveEncryption.TryGrant(Founder(0).Client, guest.Id));
+        }
         Employ(mount);
         return $"added client {guest.Id} as mount {mount.Name}{revoked}";
     }

@@ -1,12 +1,28 @@
+using System.Text.RegularExpressions;
 using BfsSoak.Machines;
 
 namespace BfsSoak.Workload;
 
 /// <summary>With --encrypted: the first mount encrypts the drive, and every other one unlocks it.</summary>
-internal sealed class DriveEncryption(Run run)
+internal sealed partial class DriveEncryption(Run run)
 {
+    /// <summary>Each guest takes one of a keyring's 57 entries for good, and new keys need others.</summary>
+    public const int MaxGuests = 25;
+
     private readonly Lock _lock = new();
     private string? _recoveryKey;
+
+    /// <summary>Trusts the fingerprint that the command shows when it refuses to go on without one.</summary>
+    /// <returns>Null if the client has a grant afterwards; else what the command has said.</returns>
+    public static string? TryGrant(Client author, int client)
+    {
+        Outcome said = author.Machine.Bfs("encryption grant", author.MountPoint, $"{client}");
+        if (said.Failed && Fingerprint().Match(said.Output) is { Success: true } shown)
+        {
+            said = author.Machine.Bfs("encryption grant", author.MountPoint, $"{client}", "--fingerprint", shown.Value);
+        }
+        return said.Failed ? said.Output : null;
+    }
 
     public void Open(Client client)
     {
@@ -28,4 +44,7 @@ internal sealed class DriveEncryption(Run run)
             .. client.Machine.CommandLine("encryption unlock", client.MountPoint)])
             is { Failed: true } failure ? failure.Output : null);
     }
+
+    [GeneratedRegex("([0-9a-f]{4}-){4}[0-9a-f]{4}")]
+    private static partial Regex Fingerprint();
 }

@@ -39,10 +39,7 @@ public sealed class EncryptedConflictTests
         }
         if (changesKey)
         {
-            uint serial = desktop.Ok(desktop.Files.Keyrings.DescribeAsync(EncryptedDrive.Root, drive.Top, call: null))
-                .Keyring!.Layout.Serial;
-            desktop.Ok(desktop.Files.Keyrings.RevokeAsync(EncryptedDrive.Root, drive.Top, serial,
-                [laptop.PublicKey, desktop.PublicKey], call: null));
+            Assert.Equal(Errno.Ok, desktop.Rotate(drive.Top, revoked: []));
         }
         desktop.Save(directory, "secret name", "their text");
         OpenFile theirs = desktop.Timed.Open(log.Handle, OpenMode.Write | OpenMode.Append);

@@ -24,12 +24,14 @@ internal sealed class EncryptedDrive : IDisposable
     /// <param name="layout">See <see cref="ChunkedDrive.Pages"/>.</param>
     /// <param name="isWhole">The drive's root is encrypted instead.</param>
     public EncryptedDrive(bool delegates = false, int layout = ChunkedDrive.Pages,
-        long sizeBytes = TestDrive.SmallBytes, bool isWhole = false, int seed = 0)
+        long sizeBytes = TestDrive.SmallBytes, bool isWhole = false, int seed = 0,
+        int? version = null)
     {
         _seed = seed;
         Drive = new(sizeBytes) { CanLosePower = true, CarriesBulk = true, DataFragments = layout };
+        Drive.Version = version ?? Drive.Version;
         _stores = new TestChunkStores(Drive);
-        Owner = Mount(delegates);
+        Owner = Mount(delegates, options => options with { Pins = Pins });
         Top = isWhole ? FileHandle.Root : Owner.Mkdir(FileHandle.Root, "private");
         Assert.Equal(Errno.Ok, Owner.Enable(Top, Recovery));
     }
@@ -39,6 +41,9 @@ internal sealed class EncryptedDrive : IDisposable
     public KeyedMount Owner { get; }
 
     public FileHandle Top { get; }
+
+    /// <summary>Those of the owner's machine.</summary>
+    public MemoryPinStore Pins { get; } = new();
 
     public RecoveryKey Recovery { get; } = RecoveryKey.Generate(new SimRandom(1));
 
@@ -50,6 +55,7 @@ internal sealed class EncryptedDrive : IDisposable
     {
         SimRandom random = SimRandom.For(_seed, ++_mounts);
         KeySigner key = RecoveryKey.Generate(random).CreatePair();
+        Drive.SetClient(_mounts - 1, key.PublicKey);
         return new KeyedMount(Drive, key.PublicKey, new TimedMount(Drive, delegates, adjust: (options, client) =>
         {
             ClientKey own = new(key.PublicKey, key);
@@ -61,7 +67,7 @@ internal sealed class EncryptedDrive : IDisposable
     public KeyedMount MountWithGrant(bool delegates = false, Func<MountStackOptions, MountStackOptions>? adjust = null)
     {
         KeyedMount mount = Mount(delegates, adjust);
-        Assert.Equal(Errno.Ok, Drive.Wait(Owner.Files.Keyrings.GrantAsync(Root, Top, mount.PublicKey, call: null)));
+        Assert.Equal(Errno.Ok, Owner.Grant(Top, mount.PublicKey));
         // As a path's walk does.
         mount.List(Top);
         return mount;
@@ -70,9 +76,11 @@ internal sealed class EncryptedDrive : IDisposable
     /// <summary>Starts a new key for the owner and these mounts.</summary>
     public void RevokeAllBut(params KeyedMount[] kept)
     {
-        uint serial = Owner.Ok(Owner.Files.Keyrings.DescribeAsync(Root, Top, call: null)).Keyring!.Layout.Serial;
-        Assert.Equal(Errno.Ok, Drive.Wait(Owner.Files.Keyrings.RevokeAsync(Root, Top, serial,
-            [Owner.PublicKey, .. kept.Select(mount => mount.PublicKey)], call: null)));
+        KeyringLayout keyring = Owner.KeyringOf(Top).Layout;
+        byte[][] all = [.. keyring.AllGrants.ToArray().Chunk(KeyringLayout.GrantBytes)
+            .Select(grant => grant[..KeyringLayout.FingerprintBytes])];
+        Assert.Equal(Errno.Ok, Owner.Rotate(Top, Array.FindAll(all, fingerprint =>
+            !kept.Append(Owner).Any(mount => Keyring.FingerprintOf(mount.PublicKey).SequenceEqual(fingerprint)))));
     }
 
     public Errno Status(byte[] operation) => Ops.StatusOf(Raw.Execute(operation));

@@ -82,7 +82,7 @@ public sealed class EncryptedNameTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Moves_and_links_across_the_boundary_give_EXDEV(bool delegates)
+    public void Moves_and_links_across_the_boundary_give_EXDEV_unless_mv_would_then_decrypt(bool delegates)
     {
         using EncryptedDrive drive = new(delegates);
         KeyedMount mount = drive.Owner;
@@ -92,11 +92,12 @@ public sealed class EncryptedNameTests
 
         Assert.All((Errno[])
         [
-            mount.Rename(drive.Top, "in", FileHandle.Root, "x"), mount.Rename(FileHandle.Root, "out", drive.Top, "x"),
+            mount.Rename(FileHandle.Root, "out", drive.Top, "x"),
             mount.Rename(drive.Top, "in", second, "x"), mount.Rename(FileHandle.Root, "second", drive.Top, "x"),
             drive.Drive.Wait(mount.Files.LinkAsync(s_root, inside, FileHandle.Root, "x"u8)).Error,
             drive.Drive.Wait(mount.Files.LinkAsync(s_root, outside, drive.Top, "x"u8)).Error,
         ], status => Assert.Equal(Errno.EXDEV, status));
+        Assert.Equal(Errno.EPERM, mount.Rename(drive.Top, "in", FileHandle.Root, "x"));
         Assert.Equal(Errno.Ok, mount.Rename(FileHandle.Root, "private", mount.Mkdir(FileHandle.Root, "d"), "moved"));
         Assert.Equal(["in"], mount.List(drive.Top));
     }

@@ -17,6 +17,7 @@ public sealed class EncryptedWindowsTests
         using KeySigner own = RecoveryKey.Generate(new SimRandom(1)).CreatePair();
         using KeySigner recovery = RecoveryKey.Generate(new SimRandom(2)).CreatePair();
         using WindowsDrive drive = new(key: new ClientKey(own.PublicKey, own));
+        drive.Client.Drive.SetClient(0, own.PublicKey);
         Assert.Equal(Errno.Ok, drive.OnLinux((files, _) =>
             files.Keyrings.EnableAsync(EncryptedDrive.Root, FileHandle.Root, recovery.PublicKey, call: null)));
         drive.Client.Turn(afterMicros: 2_000_000);

@@ -19,6 +19,8 @@ public sealed class EncryptedWriteBackTests
         KeyedMount fast = drive.Owner, slow = drive.MountWithGrant();
         FileHandle log = fast.Save(drive.Top, "log", "");
         OpenFile often = fast.Timed.Open(log, Appending), once = slow.Timed.Open(log, Appending);
+        // Its first change confirms its key.
+        slow.Mkdir(drive.Top, "d");
         drive.Drive[1].IsCutOff = true;
         slow.Write(once, 0, "slow\n"u8);
         Task<Errno> flushed = slow.Files.FlushAsync(once).AsTask();

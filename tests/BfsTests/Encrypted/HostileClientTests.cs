@@ -53,7 +53,8 @@ public sealed class HostileClientTests
             {
                 0 => Ops.On(FileOp.Rekey, file, [(byte)random.Below(70), (byte)random.Choose(0, 1, 2, 60),
                     .. BitConverter.GetBytes(drive.Stored(file).CtimeNanos)]),
-                1 => Ops.On(FileOp.SetKeyring, file, [.. drive.Stored(drive.Top).Encryption.ToArchive(), .. keyring]),
+                1 => Ops.On(FileOp.SetKeyring, file, [.. drive.Stored(drive.Top).Encryption.ToArchive(), .. keyring,
+                    .. new byte[KeyringLayout.SignatureBytes]]),
                 _ => RandomWrite(file, random),
             };
             if (random.PerMille(300))

@@ -37,6 +37,24 @@ internal sealed class KeyedMount(TestDrive drive, byte[] publicKey, TimedMount m
         return drive.Wait(Files.Keyrings.EnableAsync(EncryptedDrive.Root, directory, pair.PublicKey, call: null));
     }
 
+    public Errno Grant(FileHandle root, byte[] client) =>
+        drive.Wait(Files.Keyrings.GrantAsync(EncryptedDrive.Root, root, client, call: null));
+
+    public Outcome<EncryptionStatus> Describe(FileHandle directory) =>
+        drive.Wait(Files.Keyrings.DescribeAsync(EncryptedDrive.Root, directory, call: null));
+
+    public Keyring KeyringOf(FileHandle root) => Describe(root).Value.Keyring!;
+
+    /// <param name="revoked">Fingerprints.</param>
+    public Errno Rotate(FileHandle root, byte[][] revoked, RecoveryKey? recovery = null)
+    {
+        using KeySigner? pair = recovery?.CreatePair();
+        return drive.Wait(Files.Keyrings.RotateAsync(EncryptedDrive.Root, root, KeyringOf(root).Layout.Serial, revoked,
+            pair?.PublicKey, call: null));
+    }
+
+    public Errno Rmdir(FileHandle directory, string name) => drive.Wait(Files.RmdirAsync(Root, directory, Bytes(name)));
+
     public Outcome<FileAttributes> Find(FileHandle directory, string name) => mount.Find(name, directory);
 
     public FileHandle HandleOf(FileHandle directory, string name) =>

@@ -41,12 +41,12 @@ internal sealed class TimedMount
         Stack = Start();
     }
 
-    private TimedMount(TimedMount earlier, MemoryChangeStore store)
+    private TimedMount(TimedMount earlier, MemoryChangeStore store, ClientKey? key = null)
     {
         _drive = earlier._drive;
         _client = earlier._client;
         Store = store;
-        _options = earlier._options with { ChangeStore = store };
+        _options = earlier._options with { ChangeStore = store, Key = key ?? earlier._options.Key };
         Stack = Start();
     }
 
@@ -70,8 +70,23 @@ internal sealed class TimedMount
         return Stack.SaveUndelivered();
     }
 
+    /// <summary>Delivers everything, and ends.</summary>
+    public void Unmount()
+    {
+        _drive.Wait(CloseAsync());
+        _drive.Idle(0.05);
+        _hasEnded = true;
+
+        async ValueTask<Errno> CloseAsync()
+        {
+            await Stack.CloseAsync();
+            return await Files.WriteBackAsync();
+        }
+    }
+
     /// <summary>The next mount of its client.</summary>
-    public TimedMount MountAgain() => new(this, Store);
+    /// <param name="key">Null keeps the client's key.</param>
+    public TimedMount MountAgain(ClientKey? key = null) => new(this, Store, key);
 
     /// <summary>A mount with its key on another machine.</summary>
     public TimedMount MountElsewhere() => new(this, new MemoryChangeStore());

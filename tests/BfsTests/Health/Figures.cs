@@ -25,6 +25,9 @@ internal static class Figures
         [Figure.Quotas] = 2,
         [Figure.FullestQuotaPercent] = 89,
         [Figure.ClientsMounted] = 230,
+        [Figure.EncryptedDirectories] = 3,
+        [Figure.EncryptedWithFormerClients] = 0,
+        [Figure.EncryptedWithoutClients] = 0,
     };
 
     public static ReplicaFigures All(Func<long> value)

@@ -17,8 +17,9 @@ public sealed class FiguresTests
             + "LastScrubEndedAgoMicros DataLayout ChunkBytes ChunkDataFragments ChunksMissingBytes ChunksLostBytes "
             + "ChunksLagMicros ChunksRepairedBytes FragmentsDamaged RepairBytesPerSecond RepairStalledMicros "
             + "Sealed Snapshots NewestSnapshotAgeMicros SnapshotPeriodMicros SnapshotBytes Quotas FullestQuotaPercent "
-            + "ClientsMounted ReceivedBytes SentToClientsBytes",
-        string.Join(' ', Enumerable.Range(0, 32).Select(tag => (Figure)tag)));
+            + "ClientsMounted ReceivedBytes SentToClientsBytes "
+            + "EncryptedDirectories EncryptedWithFormerClients EncryptedWithoutClients",
+        string.Join(' ', Enumerable.Range(0, 35).Select(tag => (Figure)tag)));
 
     [Fact]
     public void All_figures_fit_one_answer()

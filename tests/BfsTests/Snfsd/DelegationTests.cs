@@ -30,7 +30,8 @@ public sealed class DelegationTests : IDisposable
         FileHandle file = As(1).NewFile(Root, "f");
         Assert.Equal(Errno.Ok, As(0).Delegate().Status);
         foreach (FileOp op in Enum.GetValues<FileOp>().Except([FileOp.Recall, FileOp.Return, FileOp.KeepOpen,
-            FileOp.CreateSnapshot, FileOp.RestoreSnapshot, FileOp.GetSnapshots, FileOp.CountChanges]))
+            FileOp.CreateSnapshot, FileOp.RestoreSnapshot, FileOp.GetSnapshots, FileOp.CountChanges,
+            FileOp.FindGrants]))
         {
             Reply reply = As(1).Call(op, (ref WireWriter w) => w.Handle(file));
             Assert.Equal((op, Errno.EDELEGATED, 0), (op, reply.Status, reply.Body.Length));

@@ -57,6 +57,9 @@ internal sealed class TestDrive : IDisposable
     /// <summary>What the replicas have agreed on.</summary>
     public int Version { get; set; } = ProtocolVersion.Latest;
 
+    /// <summary>The cluster's clients, which begin with the three; null until <see cref="SetClient"/>.</summary>
+    public ClientInfo[]? Clients { get; private set; }
+
     /// <summary>What the hosts' disks can take.</summary>
     public long? SpaceLimit { get; set; }
 
@@ -87,6 +90,9 @@ internal sealed class TestDrive : IDisposable
     public long ClockNanos => ElapsedNanos + _clockOffsetNanos;
 
     public ManualTimers Timers { get; }
+
+    /// <summary>How many ordered operations it has kept, if it can lose power.</summary>
+    public int Executed => _log.Count;
 
     /// <summary>A drive on which <see cref="Own"/> has begun its session, as a mount does.</summary>
     public static TestDrive Started(long stepNanos = 1000, bool rootSquash = false)
@@ -162,6 +168,7 @@ internal sealed class TestDrive : IDisposable
                 Version = Version,
                 ElapsedNanos = ElapsedNanos,
                 Rights = from?.Rights,
+                Clients = Clients,
                 SpaceLimit = SpaceLimit,
                 DataFragments = DataFragments,
             };
@@ -218,6 +225,45 @@ internal sealed class TestDrive : IDisposable
     }
 
     public void Evict(int client) => Execute(from: null, new EvictCommand(this[client].Id).Encode(), readOnly: false);
+
+    /// <summary>Gives a place to a key, which revokes its last holder. As in a cluster, all leases end.</summary>
+    /// <param name="publicKey">Null leaves the place vacant.</param>
+    public void SetClient(int place, byte[]? publicKey)
+    {
+        IReadOnlyList<ClientInfo> before = Clients ?? _config.Clients;
+        ClientInfo[] after = [.. Enumerable.Range(0, Math.Max(before.Count, place + 1))
+            .Select(i => before.ElementAtOrDefault(i)
+                ?? new(new(Limits.FirstClientId + i), $"{i}", default, false, []))];
+        after[place] = after[place] with { PublicKey = publicKey };
+        Clients = after;
+        Array.ForEach(_clients, client => client.BreakLease());
+    }
+
+    /// <summary>Continues with another state, like a cluster that is founded on it. No mount may run.</summary>
+    public void Load(StateRegion state)
+    {
+        Assert.False(CanLosePower);
+        _state.ReadOnlyGuard = false;
+        StateRegion own = Region;
+        for (long at = 0; at < _sizeBytes; at += PagedState.PageBytes)
+        {
+            if (!state.Read(at, PagedState.PageBytes).SequenceEqual(own.Read(at, PagedState.PageBytes)))
+            {
+                own.SetPage(at, state.Read(at, PagedState.PageBytes));
+            }
+        }
+        _service = new FileService(_config);
+        _service.Open(own);
+        Array.ForEach(_clients, client => client.Invalidate(parts: null));
+    }
+
+    /// <summary>As with "durability: memory", or more than f liars: durable operations are undone too.</summary>
+    /// <param name="executed">An earlier value of <see cref="Executed"/>.</param>
+    public void LoseAllAfter(int executed)
+    {
+        _durable = executed;
+        LosePower();
+    }
 
     /// <summary>The replicas are back a second later, and no lease holds.</summary>
     public void LosePower()

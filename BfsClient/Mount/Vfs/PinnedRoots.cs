@@ -1,0 +1,292 @@
+using System.Text;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsCore.FileEncryption;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Mount.Vfs;
+
+/// <summary>
+/// Remembers the path, identity and keys of each encrypted directory that this machine has unlocked, as ssh remembers
+/// hosts (docs/internals/encryption.md, "Pins"). A directory or symbolic link that has taken a root's place is an
+/// <em>impostor</em>, and calls on its content fail with ENOKEY.
+/// </summary>
+/// <remarks>
+/// Invariant: every name that a front end learns passes <see cref="Notice"/>, and the front end gets it only after
+/// <see cref="SettleAsync"/>. So an impostor is known before a program can reach it.
+/// </remarks>
+/// <param name="confinement">The path of the directory that the client is confined to; empty if it is not.</param>
+internal sealed class PinnedRoots(IPinStore store, string confinement, DirectoryReader directories, RootPaths roots,
+    FrontEndEvents events, Action<string> warn)
+{
+    private readonly string _top = Pin.PathOf(Encoding.UTF8.GetBytes(confinement));
+    private readonly PinnedPaths _paths = new();
+    private readonly Dictionary<FileHandle, (EncryptionMark Mark, Keyring Keyring)> _unlocked = [];
+
+    // The roots that are at the path of a pin, and those whose path was searched since something has moved.
+    private readonly Dictionary<FileHandle, Pin> _located = [];
+    private readonly HashSet<FileHandle> _searched = [];
+    private readonly HashSet<FileHandle> _impostors = [];
+    private readonly HashSet<FileHandle> _reported = [];
+    private List<Pin> _pins = store.Read();
+    private Latch? _settling;
+
+    /// <summary>False if <see cref="SettleAsync"/> has work to do.</summary>
+    public bool IsSettled { get; private set; }
+
+    public bool HasAny => _pins.Count > 0;
+
+    /// <summary>Whether <see cref="CheckAsync"/> would succeed at once.</summary>
+    public bool Trusts(FileHandle file) => IsSettled && !_impostors.Contains(file);
+
+    /// <summary>Whether a root is at the path of its pin.</summary>
+    public bool HasPinned(FileHandle root) => _located.ContainsKey(root);
+
+    /// <summary>Whether programs may reach an encrypted directory through one below the client's top.</summary>
+    public bool HasRootWithin(string subdirectory)
+    {
+        string path = $"{_top}/{Pin.PathOf(Encoding.UTF8.GetBytes(subdirectory))}";
+        return _located.Values.Any(pin => pin.IsWithin(path)) || _unlocked.Keys.Except(_located.Keys).Any();
+    }
+
+    /// <summary>The drive's root, or the directory that the client is confined to.</summary>
+    public void NoticeTop(FileHandle top, in EncryptionMark mark)
+    {
+        _paths.Top = new Occupant(top, ModeBits.Directory, mark);
+        Follow();
+    }
+
+    /// <param name="stored">The result of a call that has found or made the name, or has failed.</param>
+    public void Notice(FileHandle directory, ReadOnlySpan<byte> name, in Outcome<FileAttributes> stored)
+    {
+        if (HasAny && stored.Error is Errno.Ok or Errno.ENOENT
+            && _paths.Notice(directory, name, stored.Failed ? default : Occupant.Of(stored.Value)))
+        {
+            _searched.Clear();
+            Follow();
+        }
+    }
+
+    /// <summary>A rename may have changed this name.</summary>
+    public void Doubt(FileHandle directory, ReadOnlySpan<byte> name)
+    {
+        if (_paths.Doubt(directory, name))
+        {
+            _searched.Clear();
+            IsSettled = false;
+        }
+    }
+
+    /// <returns>ENOKEY for an impostor.</returns>
+    public ValueTask<Errno> CheckAsync(in Credentials cred, FileHandle file) =>
+        Trusts(file) ? new(Errno.Ok) : CheckAgainAsync(cred, file);
+
+    /// <summary>The mount has got the keys of a live root. Pins it, unless it is an impostor.</summary>
+    public ValueTask<Errno> NoteUnlockedAsync(in Credentials cred, FileHandle root, in EncryptionMark mark,
+        Keyring keyring)
+    {
+        _unlocked[root] = (mark, keyring);
+        _searched.Remove(root);
+        if (root == _paths.Top.Handle)
+        {
+            _paths.Top = _paths.Top with { Mark = mark };
+        }
+        // It may have been plain when the mount last saw it.
+        _paths.DoubtNameOf(root);
+        IsSettled = false;
+        return SettleAsync(cred);
+    }
+
+    /// <summary>A person has encrypted a directory here, which replaces whatever was pinned at or below it.</summary>
+    public async ValueTask ReplaceAsync(Credentials cred, FileHandle root)
+    {
+        if (await FindPathAsync(cred, root) is { Failed: false } path)
+        {
+            _pins.RemoveAll(pin => pin.IsWithin(path.Value));
+            UseStore(() => store.Read().FindAll(pin => pin.IsWithin(path.Value))
+                .ForEach(pin => store.Remove(pin.Path)));
+        }
+    }
+
+    /// <summary>Looks up the names that are in doubt, and pins the roots that are new or were moved.</summary>
+    public async ValueTask<Errno> SettleAsync(Credentials cred)
+    {
+        while (_settling is { } running)
+        {
+            await running.WaitAsync();
+        }
+        Latch settling = _settling = new Latch();
+        try
+        {
+            Errno status = Errno.Ok;
+            while (!IsSettled && status == Errno.Ok)
+            {
+                status = await StepAsync(cred);
+            }
+            return status;
+        }
+        finally
+        {
+            _settling = null;
+            settling.Set();
+        }
+    }
+
+    /// <summary>An impostor may have been moved away or accepted since it was found.</summary>
+    private async ValueTask<Errno> CheckAgainAsync(Credentials cred, FileHandle file)
+    {
+        Errno status = await SettleAsync(cred);
+        if (status != Errno.Ok || !_impostors.Contains(file))
+        {
+            return status;
+        }
+        UseStore(() => _pins = store.Read());
+        _paths.DoubtAll();
+        _searched.Clear();
+        Follow();
+        status = await SettleAsync(cred);
+        if (status != Errno.Ok || Follow().Contains(file))
+        {
+            return status != Errno.Ok ? status : Errno.ENOKEY;
+        }
+        _impostors.Remove(file);
+        _reported.Remove(file);
+        return await SettleAsync(cred);
+    }
+
+    private async ValueTask<Errno> StepAsync(Credentials cred)
+    {
+        Follow();
+        if (_paths.Doubted is [_, ..] doubted)
+        {
+            return await LookUpAsync(cred, doubted);
+        }
+        if (_unlocked.Keys.FirstOrDefault(_searched.Add) is var root && root != default)
+        {
+            await PinAsync(cred, root);
+        }
+        else
+        {
+            IsSettled = true;
+        }
+        return Errno.Ok;
+    }
+
+    private async ValueTask<Errno> LookUpAsync(Credentials cred, PinnedName[] places)
+    {
+        foreach (PinnedName place in places)
+        {
+            Outcome<FileAttributes> found =
+                await directories.LookUpAsync(cred, place.Directory, Encoding.Latin1.GetBytes(place.Name), call: null);
+            if (found.Error == Errno.EIO)
+            {
+                return found.Error;
+            }
+            // Whoever may search the directory will look the name up on the way.
+            _paths.Settle(place, found.Error switch
+            {
+                Errno.Ok => Occupant.Of(found.Value),
+                Errno.ENOENT or Errno.ESTALE => default(Occupant),
+                _ => null,
+            });
+        }
+        return Errno.Ok;
+    }
+
+    /// <summary>Finds what is at each pinned path. An impostor stays one until a call checks it again.</summary>
+    /// <returns>The impostors that are there now.</returns>
+    private HashSet<FileHandle> Follow()
+    {
+        IsSettled = false;
+        _located.Clear();
+        HashSet<FileHandle> found = [];
+        foreach (Pin pin in _pins)
+        {
+            if (pin.NamesBelow(_top) is not { } names)
+            {
+                continue;
+            }
+            Occupant at = _paths.Follow(names, out bool isAtEnd);
+            if (isAtEnd && pin.Names(at.Mark)
+                && (!_unlocked.TryGetValue(at.Handle, out var known) || pin.IsContinuedBy(known.Keyring.Layout)))
+            {
+                _located[at.Handle] = pin;
+            }
+            else if (at.Type is ModeBits.Directory or ModeBits.Symlink)
+            {
+                found.Add(at.Handle);
+                NoteImpostor(at.Handle, pin);
+            }
+        }
+        return found;
+    }
+
+    private void NoteImpostor(FileHandle file, Pin pin)
+    {
+        _impostors.Add(file);
+        if (_reported.Add(file))
+        {
+            events.Impostors.Post(file);
+            warn($"the encrypted directory {pin.PathText} was removed, moved or replaced, or has lost a key. This "
+                + "machine refuses what is there now (\"Required key not available\"). If the change is intended, "
+                + $"run: bfs encryption accept {pin.PathText}");
+        }
+    }
+
+    private async ValueTask PinAsync(Credentials cred, FileHandle root)
+    {
+        Outcome<string> path = _located.TryGetValue(root, out Pin? pinned) ? pinned.Path
+            : await FindPathAsync(cred, root);
+        if (path.Error == Errno.ESTALE)
+        {
+            _unlocked.Remove(root);
+            return;
+        }
+        if (path.Failed)
+        {
+            warn($"the path of the encrypted directory with inode number {root.Inode} was not found ({path.Error}), "
+                + "so this machine would not notice its replacement");
+            return;
+        }
+        (EncryptionMark mark, Keyring keyring) = _unlocked[root];
+        var pin = Pin.Of(path.Value, mark, keyring.Layout);
+        if (pin == pinned)
+        {
+            return;
+        }
+        // If the store fails, this mount remembers it all the same.
+        UseStore(() =>
+        {
+            // Another mount of this machine may have pinned the path.
+            if (store.Find(pin.Path) is { } earlier && !(earlier.Names(mark) && earlier.IsContinuedBy(keyring.Layout)))
+            {
+                pin = earlier;
+                return;
+            }
+            store.Write(pin);
+        });
+        _pins.RemoveAll(other => other.Path == pin.Path);
+        _pins.Add(pin);
+        _paths.DoubtPath(pin.NamesBelow(_top)!);
+    }
+
+    /// <returns>From the drive's root; ESTALE if the directory was removed.</returns>
+    private async ValueTask<Outcome<string>> FindPathAsync(Credentials cred, FileHandle root)
+    {
+        Outcome<byte[][]> names = await roots.FindAsync(cred, _paths.Top.Handle, root);
+        return names.Failed ? names.Error
+            : string.Join('/', names.Value.Select(name => Pin.PathOf(name)).Prepend(_top)).TrimStart('/');
+    }
+
+    private void UseStore(Action use)
+    {
+        try
+        {
+            use();
+        }
+        catch (IOException e)
+        {
+            warn($"this machine cannot remember which directories are encrypted: {e.Message}");
+        }
+    }
+}
