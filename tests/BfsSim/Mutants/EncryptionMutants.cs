@@ -62,7 +62,7 @@ internal static class EncryptionMutants
         },
         new("keyring-root", "a keyring opens only at the root whose identity its first key gives",
             "encryption.md, Marks", "BfsCore/FileEncryption/Keyring.cs",
-            "|| !key.RootMark(layout.RecoveryPublicKey).IsAlike(root)", "")
+            "|| !key.RootMark(layout.FirstRecoveryPublicKey).IsAlike(root)", "")
         {
             Test = "FormatTests.A_keyring_opens_only_for_its_clients_unchanged_and_at_its_own_root",
         },

@@ -17,7 +17,8 @@ public sealed class DriveCheckTests
         _cluster.Change = (_, _) => new Claims(null, null, null, null);
         ClusterStatus status = _cluster.Sample();
         status = status with { Config = status.Config with { WatchdogSeconds = 3600 } };
-        Assert.Equal([CheckNames.Mounts], status.Checks.Where(c => c.LevelName == "ok").Select(c => c.Name));
+        Assert.Equal([CheckNames.Signatures, CheckNames.Mounts],
+            status.Checks.Where(c => c.LevelName == "ok").Select(c => c.Name));
         Assert.Contains("docs/operate/disasters.md", StatusText.Summary(status), StringComparison.Ordinal);
     }
 
