@@ -133,43 +133,12 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         // The kernel ends a request after a partial page that it has not cached (fuse_fill_write_pages).
         bool mayContinue = appends && !file.BypassesPages && write.Size > 0 && write.Size < options.PageBytes
             && (write.Offset + write.Size) % (uint)options.PageBytes == 0;
-        ValueTask<Errno> written = isMapped ? WritePagesAsync(file, write.Offset, data, keepSetId)
+        ValueTask<Errno> written = isMapped
+            ? MappedPages.WriteAsync(files, file, write.Offset, data, options.PageBytes, keepSetId)
             : files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue, request);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
         bool syncs = (write.Flags & OpenFlagBits.Sync) != 0 && file.BypassesPages;
         return ReplyWrittenAsync(request, file, write, syncs ? ThenSyncAsync(written, file) : written);
-    }
-
-    /// <summary>
-    /// A page that the kernel has read since a conflict has the original's content. In the conflict file it would
-    /// replace this mount's version, so it goes to the original.
-    /// </summary>
-    private ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId)
-    {
-        if (file.ConflictFile == default)
-        {
-            return files.WritePagesAsync(file, offset, data, keepSetId);
-        }
-        OpenFile original = file.Undiverted();
-        List<Task<Errno>> writes = [];
-        for (int start = 0; start < data.Length; start += options.PageBytes)
-        {
-            ulong at = offset + (ulong)start;
-            writes.Add(files.WritePagesAsync(file.Inode.MayHavePageOfConflict(at) ? file : original, at,
-                data.Slice(start, Math.Min(options.PageBytes, data.Length - start)), keepSetId).AsTask());
-        }
-        return FirstErrorAsync(writes);
-    }
-
-    private static async ValueTask<Errno> FirstErrorAsync(List<Task<Errno>> writes)
-    {
-        Errno first = Errno.Ok;
-        foreach (Task<Errno> write in writes)
-        {
-            Errno error = await write;
-            first = first == Errno.Ok ? error : first;
-        }
-        return first;
     }
 
     private async ValueTask<Errno> ThenSyncAsync(ValueTask<Errno> written, OpenFile file)

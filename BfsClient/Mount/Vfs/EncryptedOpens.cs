@@ -67,7 +67,7 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
     {
         OpenFile open = files.Add(cred, file, OpenMode.Read);
         open.Mark = mark;
-        return AddKeysAsync(open, call);
+        return mark.Exists ? AddKeysAsync(open, call) : new(open);
     }
 
     private ValueTask<Outcome<OpenFile>> AddKeysAsync(in Outcome<OpenFile> created, in EncryptionMark directory,

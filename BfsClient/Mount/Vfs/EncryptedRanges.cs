@@ -25,6 +25,30 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
     public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
         CallToken? call)
     {
+        await writes.FlushAsync(file.Inode);
+        if (file.ConflictFile == default)
+        {
+            return await AllocateInAsync(file, offset, length, change, call);
+        }
+        Outcome<EncryptionMark> mark = await marks.GetAsync(file.Opener, file.ConflictFile, isCurrent: false, call);
+        Outcome<OpenFile> copy = mark.Failed ? mark.Error
+            : await opens.BorrowAsync(file.Opener, file.ConflictFile, mark.Value, call);
+        if (copy.Failed)
+        {
+            return copy.Error;
+        }
+        Errno status = await AllocateInAsync(copy.Value, offset, length, change, call);
+        files.Release(copy.Value);
+        return status;
+    }
+
+    private async ValueTask<Errno> AllocateInAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
+        CallToken? call)
+    {
+        if (!file.Mark.Exists)
+        {
+            return await ranges.AllocateAsync(file, offset, length, change, call);
+        }
         (ulong first, ulong from) = Math.DivRem(offset, PlainBytes);
         if (change != AllocateChange.Free)
         {

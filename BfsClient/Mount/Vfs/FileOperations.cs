@@ -229,8 +229,7 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
 
     /// <summary>Allocates a range of a file, or punches a hole.</summary>
     public ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
-        CallToken? call) => file.Mark.Exists ? encrypted.Ranges.AllocateAsync(file, offset, length, change, call)
-            : ranges.AllocateAsync(file, offset, length, change, call);
+        CallToken? call) => encrypted.Ranges.AllocateAsync(file, offset, length, change, call);
 
     /// <summary>The next data or hole from an offset on; ENXIO beyond the end, and if no data follows.</summary>
     public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>

@@ -66,7 +66,11 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
         if (conflict.Copy != default && open.Find(conflict.File) is { } inode)
         {
             inode.NoteConflict(conflict.Copy);
-            work.Start(DropPagesAsync(inode, conflict.Copy));
+            // Windows drops no pages: they keep this mount's version until they are read again.
+            if (frontEnd.Invalidations.Pending.HasReader)
+            {
+                work.Start(DropPagesAsync(inode, conflict.Copy));
+            }
         }
         else if (conflict.File != default)
         {

@@ -34,9 +34,9 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
         }
         await writes.FlushAsync(target.Inode);
         ulong size = source.Inode.Cached.Last.SizeBytes;
-        // An operation has one set of credentials, which must allow both sides.
+        // An operation has one set of credentials, which must allow both sides. Only writes follow a conflict.
         if ((!clones && Math.Min(length, size - Math.Min(size, sourceOffset)) <= SmallCopyBytes)
-            || !source.Opener.Equals(target.Opener))
+            || !source.Opener.Equals(target.Opener) || target.ConflictFile != default)
         {
             return Errno.EOPNOTSUPP;
         }

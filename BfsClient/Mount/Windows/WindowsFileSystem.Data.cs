@@ -1,4 +1,5 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Windows;
@@ -8,6 +9,8 @@ internal sealed partial class WindowsFileSystem
 {
     /// <summary>The most written data that can be in flight to the replicas.</summary>
     private const long UnderWayBytes = 16 << 20;
+
+    private const int PageBytes = 4096;
 
     /// <summary>Bytes that may be written before free space is queried again.</summary>
     private long _roomBytes;
@@ -23,8 +26,9 @@ internal sealed partial class WindowsFileSystem
             _ when offset < 0 => NtStatus.InvalidParameter,
             _ when !isPaging && _locks.Forbid(file, (ulong)offset, destination.Length, writes: false) =>
                 NtStatus.FileLockConflict,
-            not null => await ReadAsync(file.Data, offset, destination),
-            _ when isPaging => await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination)),
+            not null => await ReadAsync(file.Data, offset, destination, isPaging),
+            _ when isPaging =>
+                await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination, true)),
             _ => NtStatus.AccessDenied,
         };
 
@@ -74,9 +78,13 @@ internal sealed partial class WindowsFileSystem
         return bytes;
     }
 
-    private async ValueTask<Answer<int>> ReadAsync(OpenFile open, long offset, Memory<byte> destination)
+    private async ValueTask<Answer<int>> ReadAsync(OpenFile open, long offset, Memory<byte> destination, bool isPaging)
     {
         Outcome<int> read = await _files.ReadAsync(open, (ulong)offset, destination, null);
+        if (isPaging && !read.Failed)
+        {
+            open.Inode.NotePagesRead((ulong)offset, destination.Length);
+        }
         return read.Failed ? NtStatuses.Of(read.Error) : read.Value;
     }
 
@@ -135,7 +143,7 @@ internal sealed partial class WindowsFileSystem
         }
         await _times.BeforeChangeAsync(open.Handle, keepsTime);
         Errno error = await (isPaging && !appends
-            ? _files.WritePagesAsync(open, (ulong)offset, data.Span, keepSetId: false)
+            ? MappedPages.WriteAsync(_files, open, (ulong)offset, data.Span, PageBytes, keepSetId: false)
             : _files.WriteAsync(open, (ulong)offset, data.Span, keepSetId: false, appends));
         return error != Errno.Ok ? error : data.Length;
     }

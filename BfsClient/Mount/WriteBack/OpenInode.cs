@@ -10,7 +10,7 @@ internal sealed class OpenInode(CachedInode cached)
 {
     private const uint SetIdBits = ModeBits.SetUid | ModeBits.SetGid;
 
-    // While the kernel drops its pages after a conflict: the ranges that it has read since. Otherwise null.
+    // From a conflict until the kernel has dropped its pages: the ranges that it has read since. Otherwise null.
     private List<(ulong Offset, ulong End)>? _readSinceConflict;
 
     public FileHandle Handle => cached.Handle;

@@ -107,9 +107,11 @@ public sealed class EncryptedConflictTests
         Overwrite('u');
 
         laptop.Write(file, Edge - 1, "ab"u8);
+        Assert.Equal(Errno.Ok,
+            drive.Drive.Wait(laptop.Timed.Files.AllocateAsync(file, Edge + 2, 2, AllocateChange.Free, call: null)));
         laptop.Close(file);
 
-        Assert.Equal(new string('t', Edge - 1) + "abooooooooolate",
+        Assert.Equal(new string('t', Edge - 1) + "abo\0\0oooooolate",
             desktop.Text(directory, Assert.Single(laptop.Timed.Conflicts).CopyPath.Split('/')[^1]));
         Assert.Equal(new string('u', Edge + 10), desktop.Text(directory, "file"));
 

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Windows;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
@@ -87,6 +88,45 @@ public sealed class ConflictTests : IDisposable
         Assert.Equal(("a locked", "first second third"), (There("warm7"), OnlyCopy()));
     }
 
+    [Fact]
+    public void Holes_and_copies_through_a_diverted_descriptor_leave_the_original_alone()
+    {
+        const int large = 300_000;
+        Rewrite(_holder, "warm6", new string('s', large));
+        OpenFile source = _holder.Open(Handle(_holder, "warm6")), file = _holder.Open(Handle(_holder, "warm7"));
+        CutOff();
+        _holder.Write(file, 0, "mine");
+        Assert.Equal(Errno.Ok, _holder.Flush(file));
+        ComeBack(unmounts: false, () => Rewrite(Other, "warm7", "theirs"));
+
+        Assert.Equal(Errno.Ok, Drive.Wait(_holder.Files.AllocateAsync(file, 1, 2, AllocateChange.Free, call: null)));
+        Assert.Equal(Errno.EOPNOTSUPP, Drive.Wait(_holder.Files.CopyAsync(source, 0, file, 0, large, null)).Error);
+
+        Assert.Equal(("theirs", "m\0\0e"), (There("warm7"), OnlyCopy()));
+    }
+
+    [Fact]
+    public void A_page_that_Windows_has_read_since_the_conflict_goes_to_the_original()
+    {
+        const int page = 4096;
+        WindowsFileSystem windows = new(_holder.Files, s_root, () => Drive.ClockNanos / 1000);
+        OpenedFile file =
+            Drive.Wait(windows.OpenAsync(@"\home0\warm7", Windows.WindowsDrive.ReadWrite, FileMode.Open)).File!;
+        CutOff();
+        Rewrite(_holder, "warm7", new string('m', 2 * page));
+        ComeBack(unmounts: false, () => Rewrite(Other, "warm7", new string('t', 2 * page)));
+
+        byte[] pages = new byte[2 * page];
+        Assert.Equal(page, Drive.Wait(windows.ReadAsync(file, page, pages.AsMemory(page), isPaging: true)).Value);
+        pages.AsSpan(0, page).Fill((byte)'a');
+        pages.AsSpan(page).Fill((byte)'b');
+        Assert.Equal(2 * page, Drive.Wait(windows.WriteAsync(file, 0, pages, toEnd: false, isPaging: true)).Value);
+        Assert.Equal(NtStatus.Success, Drive.Wait(windows.FlushAsync(file)));
+        Drive.Idle(1.5);
+
+        Assert.Equal(("tb", "am"), (PagesOf("warm7", 2), PagesOf(_holder.Conflicts[0].CopyPath.Split('/')[^1], 2)));
+    }
+
     /// <summary>The kernel writes three whole pages back, of which it has read the second since the conflict.</summary>
     [Fact]
     public void A_mapped_page_goes_to_the_file_whose_content_it_has()
@@ -122,15 +162,17 @@ public sealed class ConflictTests : IDisposable
             Assert.Equal(0, kernel.Ask(FuseOpcode.Write, node, TestKernel.Bytes(write), pages).Error);
             Drive.Idle(1.5);
         }
+    }
 
-        string PagesOf(string name)
-        {
-            byte[] content = new byte[3 * page];
-            OpenFile file = Other.Open(Handle(Other, name), OpenMode.Read);
-            Assert.Equal(content.Length, Drive.Wait(Other.Files.ReadAsync(file, 0, content, call: null)).Value);
-            Other.Files.Release(file);
-            return string.Concat(content.Chunk(page).Select(one => (char)one.Distinct().Single()));
-        }
+    /// <summary>The letter that fills each page, as the other mount reads it.</summary>
+    private string PagesOf(string name, int count = 3)
+    {
+        const int page = 4096;
+        byte[] content = new byte[count * page];
+        OpenFile file = Other.Open(Handle(Other, name), OpenMode.Read);
+        Assert.Equal(content.Length, Drive.Wait(Other.Files.ReadAsync(file, 0, content, call: null)).Value);
+        Other.Files.Release(file);
+        return string.Concat(content.Chunk(page).Select(one => (char)one.Distinct().Single()));
     }
 
     [Theory]
