@@ -47,7 +47,7 @@ public sealed class KindsOfMount : IDisposable
         Directory.CreateDirectory(top);
         if (kind.HasFlag(MountKind.Encrypted) && !isRootEncrypted)
         {
-            drive.Bfs("encryption", "enable", top);
+            drive.Encrypt(top);
         }
         if (kind.HasFlag(MountKind.Encrypted))
         {
@@ -81,6 +81,7 @@ public sealed class KindsOfMount : IDisposable
         private string _layout = "copies";
         private LoopDisks? _disk;
         private bool _isMounted;
+        private string? _encrypted;
 
         public ClusterFixture Cluster => cluster;
 
@@ -116,6 +117,18 @@ public sealed class KindsOfMount : IDisposable
             _quotas.ForEach(subject => Bfs(["quota", "clear", .. subject]));
             _quotas.Clear();
             cluster.Work(Whole, $"find . {Model} -mindepth 1 -delete; setfacl -bk .; chmod 00755 .");
+            if (_encrypted is not null)
+            {
+                Bfs("encryption", "accept", _encrypted);
+                _encrypted = null;
+            }
+        }
+
+        /// <summary>Until the next <see cref="Clear"/>.</summary>
+        public void Encrypt(string directory)
+        {
+            Bfs("encryption", "enable", directory);
+            _encrypted = directory;
         }
 
         public void SetLayout(string layout)
