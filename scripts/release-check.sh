@@ -15,7 +15,7 @@ present code is not repeated, so the same command resumes an interrupted run, an
 quoted pattern. Run it as root; all stages take days on two cores. Commit the results, and any clone can resume.
 
   readme        both commands of the README, and .ci/run, in a fresh clone
-  promises      programs and stored drives of all releases, and rolling upgrades
+  promises      stored drives of all releases, and rolling upgrades
   cases         your own scripts, such as reproductions from bug reports
   trials        packages, systemd, Wine, the oldest kernel, arm64, slow links, disasters and full disks
   conformance   pjdfstest, fsx and fsstress

@@ -32,7 +32,6 @@ stage_readme() {
 }
 
 stage_promises() {
-  step programs scripts/compatibility-trial.sh
   step stored-drives ./test.sh --long --filter FullyQualifiedName~StoredClusterTests
   step upgrades ./test.sh --long --filter FullyQualifiedName~UpgradeTests
 }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.ComponentModel;
 using System.Net.Sockets;
 using BfsClient.Commands.Activity;
 using BfsClient.Commands.Joining;

@@ -11,7 +11,7 @@ using BfsCore.Hosting.Sessions;
 namespace BfsClient;
 
 /// <summary>The outcome of mounting or serving: an error message, or empty on success.</summary>
-public readonly record struct MountResult(string Error)
+internal readonly record struct MountResult(string Error)
 {
     public bool Succeeded => Error.Length == 0;
 
@@ -24,7 +24,7 @@ public readonly record struct MountResult(string Error)
 /// event loop that also drives the cluster client behind the invoker. That thread, and this process, must never use the
 /// drive themselves.
 /// </summary>
-public sealed class Relay : IDisposable
+internal sealed class Relay : IDisposable
 {
     /// <summary>An unmount saves its changes for the next mount once the replicas are silent for this long.</summary>
     private static readonly TimeSpan s_maxSilence = TimeSpan.FromSeconds(5);
@@ -35,7 +35,7 @@ public sealed class Relay : IDisposable
     private readonly ClusterInvoker? _cluster;
     private IFrontEnd? _front;
 
-    public Relay(IInvoker invoker, EventLoop loop, RelayOptions options)
+    public Relay(IRpcInvoker invoker, EventLoop loop, RelayOptions options)
     {
         (_loop, _options) = (loop, options);
         Caller self = OperatingSystem.IsLinux()
@@ -47,7 +47,7 @@ public sealed class Relay : IDisposable
             self = new Caller(options.Users[0], self.Gid);
         }
         ClusterInvoker? cluster = _cluster = invoker as ClusterInvoker;
-        MountStackOptions files = MountStackOptions.For(options.Mount, self, ReleasedLease.Of(invoker)) with
+        MountStackOptions files = MountStackOptions.For(options.Mount, self, invoker as ICacheLease) with
         {
             Rights = options.Rights,
             Key = options.Key,
@@ -59,7 +59,7 @@ public sealed class Relay : IDisposable
             CarriesBulk = () => cluster?.CarriesBulk == true,
             Chunks = cluster?.Chunks,
         };
-        _stack = new MountStack(ReleasedInvoker.Of(invoker), files, () => loop.Now.MonotonicMicros, loop.AddTimer,
+        _stack = new MountStack(invoker, files, () => loop.Now.MonotonicMicros, loop.AddTimer,
             line => Warn?.Invoke(line));
         EventPump.Drain(_stack.Conflicts, conflict => NoteConflict?.Invoke(conflict.ToString()));
         if (cluster is not null)

@@ -3,8 +3,7 @@ using System.Security.Cryptography;
 namespace BfsCore.Crypto;
 
 /// <summary>P-256 keys: points are 65 bytes (0x04, X, Y), signatures 64 (r, s), secrets 32.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class PublicKeys
+internal static class PublicKeys
 {
     public const int PointBytes = 65;
 
@@ -65,8 +64,7 @@ public static class PublicKeys
 }
 
 /// <summary>An imported public key, for repeated use on one thread.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PublicKey(ReadOnlySpan<byte> point)
+internal sealed class PublicKey(ReadOnlySpan<byte> point)
 {
     private readonly ECDsa? _key = TryImport(point);
 
@@ -99,8 +97,7 @@ public sealed class PublicKey(ReadOnlySpan<byte> point)
 }
 
 /// <summary>A signer whose private key is in this process.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class KeySigner : ISigner, IDisposable
+internal sealed class KeySigner : ISigner, IDisposable
 {
     private readonly ECDsa _signing;
     private readonly ECDiffieHellman _agreement;

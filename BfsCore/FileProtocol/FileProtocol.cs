@@ -3,8 +3,7 @@ using System.Runtime.InteropServices;
 namespace BfsCore.FileProtocol;
 
 /// <summary>Operations that the relay sends and snfsd executes. Numbers are frozen; new ones go at the end.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum FileOp : ushort
+internal enum FileOp : ushort
 {
     Lookup = 1,
     GetAttr = 2,
@@ -152,16 +151,14 @@ public enum FileOp : ushort
 }
 
 /// <summary>The subject of a SetQuota.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum QuotaKind : byte
+internal enum QuotaKind : byte
 {
     User = 0,
     Directory = 1,
 }
 
 /// <summary>What Seek looks for.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum SeekTarget : byte
+internal enum SeekTarget : byte
 {
     Data = 0,
 
@@ -170,8 +167,7 @@ public enum SeekTarget : byte
 }
 
 /// <summary>What Allocate does with a range.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum AllocateChange : byte
+internal enum AllocateChange : byte
 {
     /// <summary>Allocates the range, and extends the file to cover it.</summary>
     Extend = 0,
@@ -184,8 +180,7 @@ public enum AllocateChange : byte
 }
 
 /// <summary>What SetExtended does.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum ExtendedChange : byte
+internal enum ExtendedChange : byte
 {
     Set = 0,
 
@@ -200,8 +195,7 @@ public enum ExtendedChange : byte
 }
 
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum AttributeFlags : uint
+internal enum AttributeFlags : uint
 {
     None = 0,
     HasExtended = 1,
@@ -227,8 +221,7 @@ public enum AttributeFlags : uint
 }
 
 /// <summary>The mode of a lock.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum LockKind : byte
+internal enum LockKind : byte
 {
     None = 0,
 
@@ -242,8 +235,7 @@ public enum LockKind : byte
 /// handle gets ESTALE. Packed into the FUSE node identifier.
 /// </summary>
 [StructLayout(LayoutKind.Sequential, Pack = 4)]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct FileHandle(uint Inode, uint Generation)
+internal readonly record struct FileHandle(uint Inode, uint Generation)
 {
     public const int SizeBytes = 8;
 
@@ -259,8 +251,7 @@ public readonly record struct FileHandle(uint Inode, uint Generation)
 /// strictly increases with each change of the inode, so it also serves as its version (close-to-open).
 /// </summary>
 [StructLayout(LayoutKind.Sequential, Pack = 8)]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public struct FileAttributes
+internal struct FileAttributes
 {
     public const int WireBytes = 96;
 
@@ -397,8 +388,7 @@ public struct FileAttributes
 
 /// <summary>Which fields SetAttr sets.</summary>
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum SetAttrMask : uint
+internal enum SetAttrMask : uint
 {
     None = 0,
     Mode = 1,
@@ -429,8 +419,7 @@ public enum SetAttrMask : uint
 
 /// <summary>Flags of Rename: the values of renameat2(2).</summary>
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum RenameFlags : uint
+internal enum RenameFlags : uint
 {
     None = 0,
     NoReplace = 1,
@@ -443,8 +432,7 @@ public enum RenameFlags : uint
 }
 
 /// <summary>errno values of Linux, part of the agreed result.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum Errno
+internal enum Errno
 {
     Ok = 0,
     EPERM = 1,
@@ -512,8 +500,7 @@ public enum Errno
     EOUTOFTURN = 605,
 }
 
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class FileLimits
+internal static class FileLimits
 {
     /// <summary>The user and group that root is mapped to for a client with "rootSquash".</summary>
     public const uint Nobody = 65534;

@@ -4,8 +4,7 @@ namespace BfsCore.FileProtocol;
 /// Permission checks and effects on attributes, shared by the file service and by mounts, which predict its results.
 /// Modes are as in <see cref="ModeBits"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class FileRules
+internal static class FileRules
 {
     /// <summary>Content of up to this size is stored in the inode.</summary>
     public const int InlineBytes = 416;

@@ -11,8 +11,7 @@ namespace BfsCore.FileProtocol;
 /// For locks that the replicas may not know: no other client has locked or changed the file since it had this change
 /// time; 0: no condition.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct LockFence(uint Serial, long CtimeNanos)
+internal readonly record struct LockFence(uint Serial, long CtimeNanos)
 {
     /// <summary>Its size in an operation.</summary>
     public const int WireBytes = sizeof(uint) + sizeof(long);

@@ -1,8 +1,7 @@
 namespace BfsCore.FileProtocol;
 
 /// <summary>Bits of a mode, as in stat(2), and what they allow.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ModeBits
+internal static class ModeBits
 {
     public const uint TypeMask = 0xf000;
     public const uint Fifo = 0x1000;

@@ -7,8 +7,7 @@ namespace BfsCore.FileProtocol;
 /// The key of a name in its directory: 62 bits of SipHash-2-4 under a fixed key, and at least 3 (0 to 2 are the cookies
 /// of the start, <c>.</c> and <c>..</c>). The hash is strong, so that crafting many colliding names is infeasible.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class NameHash
+internal static class NameHash
 {
     private const ulong K0 = 0x6d61_6e20_6669_6c65;
     private const ulong K1 = 0x6269_7a61_6e74_696e;

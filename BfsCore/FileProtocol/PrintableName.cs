@@ -5,8 +5,7 @@ using System.Text;
 namespace BfsCore.FileProtocol;
 
 /// <summary>Names of files for logs and terminals.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class PrintableName
+internal static class PrintableName
 {
     /// <summary>What is not printable UTF-8, and the backslash, becomes <c>\ooo</c> for each byte.</summary>
     public static string Of(ReadOnlySpan<byte> name)

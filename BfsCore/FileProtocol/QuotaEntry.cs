@@ -8,8 +8,7 @@ namespace BfsCore.FileProtocol;
 /// <param name="MostBytes">0: no limit.</param>
 /// <param name="MostFiles">Directories and links count too. 0: no limit.</param>
 /// <param name="IsCounted">False while files that predate the quota may not be counted yet.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct QuotaEntry(ulong Subject, FileHandle Directory, ulong MostBytes, ulong MostFiles,
+internal readonly record struct QuotaEntry(ulong Subject, FileHandle Directory, ulong MostBytes, ulong MostFiles,
     ulong Bytes, ulong Files, bool IsCounted)
 {
     public bool IsOfUser => Subject < FileLimits.FirstTree;

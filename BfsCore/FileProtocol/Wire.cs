@@ -4,8 +4,7 @@ using System.Runtime.InteropServices;
 namespace BfsCore.FileProtocol;
 
 /// <summary>Writes the fields of an operation or a result, little-endian, one after the other.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public ref struct WireWriter(Span<byte> buffer)
+internal ref struct WireWriter(Span<byte> buffer)
 {
     private readonly Span<byte> _buffer = buffer;
 
@@ -64,8 +63,7 @@ public ref struct WireWriter(Span<byte> buffer)
 /// Reads fields from hostile bytes: past the end it returns zeros and <see cref="Ok"/> becomes false. Total: never
 /// throws.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public ref struct WireReader(ReadOnlySpan<byte> buffer)
+internal ref struct WireReader(ReadOnlySpan<byte> buffer)
 {
     private ReadOnlySpan<byte> _rest = buffer;
 

@@ -3,8 +3,7 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>Checks a replica's signature of a message's header.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public delegate bool SignatureCheck(ReplicaId signer, ReadOnlySpan<byte> header, ReadOnlySpan<byte> signature);
+internal delegate bool SignatureCheck(ReplicaId signer, ReadOnlySpan<byte> header, ReadOnlySpan<byte> signature);
 
 /// <summary>
 /// Certificates that prove themselves (§2.3.1), as a VIEW-CHANGE of BFT-PK carries them (§2.3.5). Of a vote only who
@@ -14,8 +13,7 @@ public delegate bool SignatureCheck(ReplicaId signer, ReadOnlySpan<byte> header,
 /// (64), then 2f votes of backups. A vote is replica u16, zero (6), signature (64); votes are in ascending order of
 /// replica.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Certificate
+internal static class Certificate
 {
     public const int VoteBytes = 8 + MessageFormat.SignatureBytes;
 

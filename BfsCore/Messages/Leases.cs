@@ -11,8 +11,7 @@ namespace BfsCore.Messages;
 ///   24 number i64 of the last acknowledged invalidation   32 client u32, count u32 (0 before version 8)
 ///   40 count waived part numbers u16, zeros up to a multiple of 8; then one tag, over all that precedes it
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Lease
+internal readonly ref struct Lease
 {
     public const int HeaderBytes = 40;
     public const int SizeBytes = HeaderBytes + TagBytes;
@@ -88,8 +87,7 @@ public readonly ref struct Lease
 ///   32 client u32, replica u16, count u16
 ///   40 count part numbers u16, zeros up to a multiple of 8; then one tag, over all that precedes it
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Grant
+internal readonly ref struct Grant
 {
     public const int FixedBytes = 40;
 

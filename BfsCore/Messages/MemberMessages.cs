@@ -11,8 +11,7 @@ namespace BfsCore.Messages;
 ///     16 number of the last change i64   24 its digest (32)   56 the change, if there is one
 ///     then the signature (64) if it is signed, and a MAC or zeros
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct MemberMessage
+internal readonly ref struct MemberMessage
 {
     public const int HeaderBytes = 56;
     public const int MaxBytes = HeaderBytes + MemberChange.MaxBytes + TagBytes;
@@ -107,8 +106,7 @@ internal readonly record struct WantedChange(Digest Digest = default, long Numbe
 ///      0 tag, flags, size   8 digest of the change (32; zeros: the last one)   40 proof u32   44 asker i32
 ///     48 serial u64   56 a client's MAC of all before   64 number of the change i64, or zero   72 zeros
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MemberQuery
+internal static class MemberQuery
 {
     public const int SizeBytes = MemberMessage.MaxBytes;
     internal const int ExtendedBytes = MemberMessage.MaxExtendedBytes;
@@ -175,8 +173,7 @@ public static class MemberQuery
 /// The operation with which a replica has a change of the members ordered, in a REQUEST like that of a
 /// <see cref="RecoveryRequest"/>: "MEMBERS!" u64, then the change.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MemberRequest
+internal static class MemberRequest
 {
     private const ulong Magic = 0x2153_5245_424D_454D; // "MEMBERS!"
 

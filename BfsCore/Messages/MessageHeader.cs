@@ -5,8 +5,7 @@ namespace BfsCore.Messages;
 /// <summary>
 /// What kind of message follows (§6.1). Frozen numbers; below 0x7f00, where the transport's own begin.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum MessageTag : ushort
+internal enum MessageTag : ushort
 {
     Request = 1,
     Reply = 2,
@@ -69,8 +68,7 @@ public enum MessageTag : ushort
 /// The first eight bytes of every message: tag u16, flags u16 (specific to the tag), total size u32 including the
 /// authenticator. Integers are little-endian; padding is zero and checked.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MessageHeader
+internal static class MessageHeader
 {
     public const int SizeBytes = 8;
 

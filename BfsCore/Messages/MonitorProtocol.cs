@@ -4,8 +4,7 @@ using BfsCore.Replication;
 namespace BfsCore.Hosting;
 
 /// <summary>What a replica is doing, in one word.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum ReplicaActivity : byte
+internal enum ReplicaActivity : byte
 {
     /// <summary>Participates in the protocol.</summary>
     Active = 1,
@@ -25,8 +24,7 @@ public enum ReplicaActivity : byte
 }
 
 /// <summary>A replica's status. It is unauthenticated: for operators, not for the protocol.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct MonitorAnswer
+internal readonly record struct MonitorAnswer
 {
     public int Id { get; init; }
     public int Pid { get; init; }
@@ -135,8 +133,7 @@ public readonly record struct MonitorAnswer
 /// u32 (one more than the megabytes; 0: not known), bound i64, requestSeq i64, point i64, viewBefore i64, viewAfter
 /// i64, and the microseconds of estimation, request, and check and fetch, i64 each; slowRecoveries u64.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MonitorProtocol
+internal static class MonitorProtocol
 {
     /// <summary>Above the tags of the protocol's own messages.</summary>
     public const ushort Tag = 0x7ffd;

@@ -71,8 +71,7 @@ public readonly ref struct NewKey
 /// Shorter than any message that it can be an answer to (pitfall 2). Answers to it go to the address in the cluster
 /// file, at a limited rate, never to where it came from.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct KeyRequest
+internal readonly ref struct KeyRequest
 {
     public const int SizeBytes = 24;
 

@@ -4,8 +4,7 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum PrePrepareFlags : ushort
+internal enum PrePrepareFlags : ushort
 {
     None = 0,
 
@@ -32,8 +31,7 @@ public enum PrePrepareFlags : ushort
 /// covers time and request digests only, so it is the same whichever of them are inlined and in whatever view. The null
 /// batch (§2.3.5) has no request, time zero and the zero digest.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct PrePrepare
+internal readonly ref struct PrePrepare
 {
     public const int HeaderBytes = 72;
     public const int SeparateEntryBytes = 44;

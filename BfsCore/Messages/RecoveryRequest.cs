@@ -8,8 +8,7 @@ namespace BfsCore.Messages;
 ///
 ///      0 "RECOVERY" u64   8 H_M i64
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RecoveryRequest
+internal static class RecoveryRequest
 {
     public const int SizeBytes = 16;
 

@@ -11,8 +11,7 @@ namespace BfsCore.Messages;
 ///     16 digest of the request message (32)
 ///     48 the REQUEST, then one MAC
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Relay
+internal readonly ref struct Relay
 {
     public const int HeaderBytes = 48;
 

@@ -3,8 +3,7 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum ReplyFlags : ushort
+internal enum ReplyFlags : ushort
 {
     None = 0,
 
@@ -44,8 +43,7 @@ public enum ReplyFlags : ushort
 ///     80 state i64: of a read-only execution, the last batch that the state reflects; else the verifier, or 0
 ///     88 result, unless DigestOnly, Stale or MustSign; then one MAC, or in BFT-PK a signature
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Reply
+internal readonly ref struct Reply
 {
     public const int HeaderBytes = 88;
     private const ushort KnownFlags = (ushort)(ReplyFlags.Tentative | ReplyFlags.DigestOnly | ReplyFlags.Stale

@@ -16,8 +16,7 @@ public enum RequestKind : ushort
 }
 
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum RequestFlags : ushort
+internal enum RequestFlags : ushort
 {
     None = 0,
 
@@ -46,8 +45,7 @@ public enum RequestFlags : ushort
 ///     72 opSize u32, zero u32 80 operation, then n tags of 8 bytes, then, if signed, the signature of the header (64);
 ///                             in BFT-PK the signature alone
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Request
+internal readonly ref struct Request
 {
     public const int HeaderBytes = 80;
     public const int SignatureBytes = 64;

@@ -10,8 +10,7 @@ namespace BfsCore.Messages;
 ///
 /// From version 9 on it may begin with "HOSTWORK", which also asks for a large step of background work.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class SpaceRequest
+internal static class SpaceRequest
 {
     public const int SizeBytes = 16;
 

@@ -7,8 +7,7 @@ namespace BfsCore.Messages;
 ///
 ///      0 tag, flags, size   8 nonce u64   16 replica u16, non-voting u16 (0 or 1), zero u32   24 n tags
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct QueryStable
+internal readonly ref struct QueryStable
 {
     public const int HeaderBytes = 24;
 
@@ -56,8 +55,7 @@ public readonly ref struct QueryStable
 ///      0 tag, flags, size   8 nonce u64   16 checkpoint i64   24 prepared i64   32 view i64
 ///     40 replica u16, non-voting u16 (0; 1; 2: and blank), zero u32   48 one tag
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct ReplyStable
+internal readonly ref struct ReplyStable
 {
     public const int HeaderBytes = 48;
     public const int SizeBytes = HeaderBytes + TagBytes;

@@ -11,8 +11,7 @@ namespace BfsCore.Messages;
 /// for one
 ///     40 one MAC for the receiver
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Fetch
+internal readonly ref struct Fetch
 {
     public const int HeaderBytes = 40;
     public const int TotalBytes = HeaderBytes + TagBytes;
@@ -61,8 +60,7 @@ public readonly ref struct Fetch
 ///
 ///      0 tag, flags, size   8 checkpoint i64   16 level u32, replica u16, zero u16   24 index u64   32 64 digests
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct MetaData
+internal readonly ref struct MetaData
 {
     public const int HeaderBytes = 32;
     public const int ChildrenBytes = PagedState.Fanout * Digest.SizeBytes;
@@ -110,8 +108,7 @@ public readonly ref struct MetaData
 ///      0 tag, flags, size   8 checkpoint i64   16 index of the family u64   24 mask u64: which of its pages follow
 ///     32 pages of 4096 bytes, in ascending order
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Data
+internal readonly ref struct Data
 {
     public const int HeaderBytes = 32;
 

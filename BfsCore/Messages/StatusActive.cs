@@ -15,8 +15,7 @@ namespace BfsCore.Messages;
 /// the sender, the same for committed, then the requests that keep it from preparing a batch: client u32, slot u16,
 /// what is wrong u16 (0: it lacks the request, 1: it has it and cannot authenticate it, §3.2.2), digest (32) each.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct StatusActive
+internal readonly ref struct StatusActive
 {
     public const int HeaderBytes = 72;
     public const int MissingEntryBytes = 40;

@@ -10,8 +10,7 @@ namespace BfsCore.Messages;
 ///     32 view-changes it has, a bit per replica u64   40 digest of the payload (32)
 ///     72 payload: per wanted batch seq i64, digest (32); then n tags
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct StatusPending
+internal readonly ref struct StatusPending
 {
     public const int HeaderBytes = 72;
     public const int WantedBytes = 40;
@@ -95,8 +94,7 @@ public readonly ref struct StatusPending
 ///    0 tag, flags, size   8 seq i64   16 length u32 and the PRE-PREPARE
 ///      then, for each request that travelled separately, its length u32 and the REQUEST
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct BatchMessage
+internal readonly ref struct BatchMessage
 {
     public const int HeaderBytes = 16;
 

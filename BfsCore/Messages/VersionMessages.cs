@@ -9,8 +9,7 @@ namespace BfsCore.Messages;
 ///
 ///      0 "SPEAKING" u64   8 version i64   16 time i64 (the sender's clock, nanoseconds since 1970)
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class VersionStatement
+internal static class VersionStatement
 {
     public const int SizeBytes = 24;
 
@@ -36,8 +35,7 @@ public static class VersionStatement
 /// The operation with which the replicas switch to a later version: "VERSIONS" u64, then each replica's REQUEST with
 /// its <see cref="VersionStatement"/>, in the order of their numbers.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class VersionRequest
+internal static class VersionRequest
 {
     private const ulong Magic = 0x534E_4F49_5352_4556; // "VERSIONS"
 

@@ -6,8 +6,7 @@ namespace BfsCore.Messages;
 /// <summary>
 /// A sequence number with a digest: of a checkpoint (C), or of a batch with the view it was last seen in (P, Q).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View View)
+internal readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View View)
 {
     /// <summary>The batch had committed at the sender when it left that view. Since version 9.</summary>
     internal bool IsCommitted { get; init; }
@@ -29,8 +28,7 @@ public readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View Vi
 /// In BFT-PK (§2.3.5) C is the stable checkpoint h alone, nothing while h is zero, there is no Q, and the payload goes
 /// on with what proves C and each entry of P (<see cref="Certificate"/>).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct ViewChange
+internal readonly ref struct ViewChange
 {
     public const int HeaderBytes = 64;
     public const int EntryBytes = 48;
@@ -200,8 +198,7 @@ public readonly ref struct ViewChange
 ///
 ///      0 tag, flags, size   8 view i64   16 replica u16, subject u16, zero u32   24 identity (32)   56 n tags
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct ViewChangeAck
+internal readonly ref struct ViewChangeAck
 {
     public const int HeaderBytes = 56;
 
@@ -258,8 +255,7 @@ public readonly ref struct ViewChangeAck
 /// number the primary's signature (64) of <see cref="PrePrepareHeader"/>, the pre-prepare that it would send in the new
 /// view (O and N of §2.3.5).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct NewView
+internal readonly ref struct NewView
 {
     public const int HeaderBytes = 96;
 

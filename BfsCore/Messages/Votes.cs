@@ -9,8 +9,7 @@ namespace BfsCore.Messages;
 ///      0 tag, flags, size   8 view i64   16 seq i64   24 digest of the batch (32)
 ///     56 replica u16, zero u16, zero u32  64 n tags
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Vote
+internal readonly ref struct Vote
 {
     public const int HeaderBytes = 64;
 
@@ -60,8 +59,7 @@ public readonly ref struct Vote
 ///      0 tag, flags, size   8 seq i64   16 digest of the state (32)
 ///     48 replica u16, zero u16, zero u32  56 n tags
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct Checkpoint
+internal readonly ref struct Checkpoint
 {
     public const int HeaderBytes = 56;
 

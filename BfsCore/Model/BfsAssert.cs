@@ -13,8 +13,7 @@ public sealed class BfsAssertException : Exception
 }
 
 /// <summary>Assertions that are on in Release too.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class BfsAssert
+internal static class BfsAssert
 {
     public static void That([DoesNotReturnIf(false)] bool condition,
         [CallerArgumentExpression(nameof(condition))] string? expression = null)

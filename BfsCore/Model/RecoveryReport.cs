@@ -1,7 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>The progress of a recovery (§4.3.2, Table 8.11).</summary>
-public enum RecoveryPhase
+internal enum RecoveryPhase
 {
     /// <summary>This replica was not started to recover.</summary>
     None,
@@ -25,6 +25,6 @@ public enum RecoveryPhase
 /// <param name="Point">H: recovered when a checkpoint with this number is stable; 0 until it is known.</param>
 /// <param name="ViewBefore">The view that the replica believed in when it started.</param>
 /// <param name="ViewAfter">The view that it found valid (§4.3.2); the present one until then.</param>
-public readonly record struct RecoveryReport(RecoveryPhase Phase, SeqNum Bound, SeqNum RequestSeq, SeqNum Point,
+internal readonly record struct RecoveryReport(RecoveryPhase Phase, SeqNum Bound, SeqNum RequestSeq, SeqNum Point,
     View ViewBefore, View ViewAfter,
     long EstimationMicros, long RequestMicros, long CheckAndFetchMicros);

@@ -1,7 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>Why a replica left a view.</summary>
-public enum ViewChangeReason
+internal enum ViewChangeReason
 {
     None,
 

@@ -35,8 +35,7 @@ public interface IServerEngine
 /// a retransmitted request executes once. With a log it is as durable as the replicas: each request is logged before
 /// its reply, and synced first if it is a durable request.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class NoRepServer : IServerEngine
+internal sealed class NoRepServer : IServerEngine
 {
     private readonly ClusterConfig _config;
     private readonly IService _service;

@@ -53,7 +53,7 @@ public sealed class Replica : IServerEngine
     }
 
     public ReplicaId Id => _core.Id;
-    public ReplicaCounters Counters => _core.Counters;
+    internal ReplicaCounters Counters => _core.Counters;
 
     /// <summary>When <see cref="Tick"/> is needed at the latest, on the monotonic clock.</summary>
     public long NextDeadlineMicros => _scheduler.NextDeadlineMicros;
@@ -71,9 +71,9 @@ public sealed class Replica : IServerEngine
     public bool ViewActive => _core.View.IsActive;
 
     /// <summary>The view change in progress, or the last one; all zero if there was none since the start.</summary>
-    public ViewChangeSummary LastViewChange => _parts.ViewChangeReport.Last;
+    internal ViewChangeSummary LastViewChange => _parts.ViewChangeReport.Last;
 
-    public ViewChangeReason LastViewChangeReason => LastViewChange.Reason;
+    internal ViewChangeReason LastViewChangeReason => LastViewChange.Reason;
 
     /// <summary>Batches of the view that have not arrived; without them it is not ready for new ones.</summary>
     public int BatchesMissing => _parts.Decided.Missing.Count;
@@ -124,7 +124,7 @@ public sealed class Replica : IServerEngine
     public bool IsSilent => !_core.Mode.IsVoting;
 
     /// <summary>The recovery that this replica was started for.</summary>
-    public RecoveryReport Recovery => _parts.Recovery.Report;
+    internal RecoveryReport Recovery => _parts.Recovery.Report;
 
     /// <summary>The replicas whose recovery takes longer than it may, one bit each (§4.3.3, pitfall 42).</summary>
     public ulong SlowRecoveries => _parts.Recoveries.Slow;
@@ -156,7 +156,7 @@ public sealed class Replica : IServerEngine
     }
 
     /// <summary>Called when a state transfer has ended.</summary>
-    public Action<StateTransferReport>? StateTransferred
+    internal Action<StateTransferReport>? StateTransferred
     {
         get => _core.Host.StateTransferred;
         set => _core.Host.StateTransferred = value;

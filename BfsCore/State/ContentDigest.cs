@@ -12,8 +12,7 @@ namespace BfsCore.State;
 /// alone, u64. So the prefix determines which bytes are the head and which are digests. Without the length, a short
 /// string that equals the head and digests of a long one would collide with it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ContentDigest
+internal static class ContentDigest
 {
     public const int BlockBytes = PagedState.PageBytes;
 

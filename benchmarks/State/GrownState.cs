@@ -46,7 +46,7 @@ internal static class GrownState
         for (int id = 1; id < config.N; id++)
         {
             // Holes stay holes.
-            ChildProgram.Run("cp", [.. Directory.GetFiles(first, "state.*"), DirectoryOf(directory, id)]);
+            ChildProgram.Run("cp", [.. System.IO.Directory.GetFiles(first, "state.*"), DirectoryOf(directory, id)]);
         }
     }
 
@@ -55,7 +55,7 @@ internal static class GrownState
         StateFile.Open(directory.Replica(id), Replica.StateBytes(config));
 
     private static string DirectoryOf(ClusterDirectory directory, int id) =>
-        Directory.CreateDirectory(directory.Replica(new ReplicaId(id))).FullName;
+        System.IO.Directory.CreateDirectory(directory.Replica(new ReplicaId(id))).FullName;
 
     /// <summary>Writes everything into the first checkpoint, and saves that repeatedly to bound the memory.</summary>
     private sealed class Filler(FileService service, StateFile file) : FileCaller

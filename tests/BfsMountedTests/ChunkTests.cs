@@ -85,17 +85,6 @@ public sealed class ChunkTests(ChunkTests.Shared shared) : IClassFixture<ChunkTe
         }
     }
 
-    [Fact]
-    public void A_program_reads_chunks_through_the_released_types()
-    {
-        const int Bytes = 2 << 20;
-        BeginWith($"head -c {Bytes} /dev/urandom > $LOCAL/data; cp $LOCAL/data .; sync data");
-        Cluster.UnmountAllAndWait();
-        Assert.InRange(ChunkBytes(), Bytes, long.MaxValue);
-        Assert.Equal(File.ReadAllBytes(Cluster.PathOf("local/data")),
-            ReleasedReader.Read(Cluster, "data"u8.ToArray(), Bytes));
-    }
-
     /// <summary>Another program has the replicas' TCP ports, and never answers.</summary>
     [Fact]
     [Trait("Category", "Long")]

@@ -1,7 +1,7 @@
 namespace BfsClient.Commands;
 
 /// <summary>A command has failed; the message tells the user what to do.</summary>
-public sealed class CommandException : Exception
+internal sealed class CommandException : Exception
 {
     public CommandException() { }
     public CommandException(string message) : base(message) { }

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Security.AccessControl;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;

@@ -5,7 +5,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>The parameters of a session, and the TTLs of the kernel's caches.</summary>
-public sealed record FuseSessionOptions
+internal sealed record FuseSessionOptions
 {
     /// <summary>The TTL of the kernel's attributes, microseconds.</summary>
     public required long AttributeMicros { get; init; }

@@ -3,5 +3,5 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>What SetAttr changes: the fields whose bits are set in the mask.</summary>
-public readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,
+internal readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,
     long AtimeNanos, long MtimeNanos);

@@ -17,8 +17,8 @@ namespace BfsClient.FileSystem;
 /// Invokes operations on a cluster: the client's state machine and its transport, driven by the relay's event loop.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "Detach releases what the invoker owns.")]
-public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandler, ILoopClient, ICacheLease,
-    IResultLease, IChunkMessageHandler
+internal sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandler, ILoopClient, ICacheLease,
+    IChunkMessageHandler
 {
     private readonly EventLoop _loop;
     private readonly ClusterConfig _config;
@@ -122,16 +122,6 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
 
     EventQueue<long> ICacheLease.Breaks => _leaseBreaks;
 
-    Action? IResultLease.Changed
-    {
-        get;
-        set
-        {
-            field = value;
-            EventPump.Drain(_leaseBreaks, _ => value?.Invoke());
-        }
-    }
-
     public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
     {
         if (Failure is not null || Chunks?.TryReceive(message) == true)
@@ -172,15 +162,12 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         _chunkHost.Dispose();
     }
 
-    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
-        TrySubmit(operation, kind, tag, blocks: []);
-
-    private protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
         ReadOnlySpan<Digest> blocks) =>
         Failure is null && _client.TryInvoke(operation, kind, tag, blocks);
 
     /// <summary>Bulk operations are hashed in parallel, while the loop serves other calls.</summary>
-    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) =>
+    protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) =>
         BulkLimits.IsBulk(operation.Length) && _config.Mode != ClusterMode.NoRep
             ? BlockHashing.Start(_loop, operation, TaskScheduler.Default) : null;
 

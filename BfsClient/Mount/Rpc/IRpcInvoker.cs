@@ -1,3 +1,5 @@
+using BfsCore.FileProtocol;
+
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>How an operation is sent. By default it is sent in turn, and a caller waits for its result.</summary>
@@ -19,16 +21,32 @@ internal enum Delivery : byte
     NoRecall = 8,
 }
 
-/// <summary>An <see cref="IInvoker"/> that takes the delivery apart from the call that may be interrupted.</summary>
+/// <summary>The reply to an operation of the file protocol.</summary>
+/// <param name="Status">The agreed status; EIO after the soft timeout; EINTR if cancelled before it was sent.</param>
+/// <param name="BodyBytes">How much of the caller's buffer the body fills.</param>
+/// <param name="IsLeased">The reply may be cached until the lease reports a change.</param>
+internal readonly record struct InvokeResult(Errno Status, int BodyBytes, bool IsLeased = false);
+
+/// <summary>
+/// Carries operations from the relay to the replicated service. Used by the loop's thread only; awaiting code resumes
+/// on that thread, inside the event that completed the operation.
+/// </summary>
 internal interface IRpcInvoker
 {
-    /// <inheritdoc cref="IInvoker.Outstanding"/>
+    /// <summary>Operations in flight or waiting for a slot.</summary>
     int Outstanding { get; }
 
-    /// <inheritdoc cref="IInvoker.InvokeAsync"/>
+    /// <summary>Concurrent operations execute in any order: a caller that needs an order awaits each.</summary>
+    /// <param name="operation">Encoded as in docs/internals/file-protocol.md; must not change until the result
+    /// arrives.</param>
+    /// <param name="readOnly">
+    /// The operation does not change the state, so the read-only path may be tried (§5.1.3).
+    /// </param>
+    /// <param name="body">Receives the result's body; a longer body gives EIO.</param>
+    /// <param name="call">The call that it belongs to; null if it cannot be interrupted.</param>
     ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null, Delivery delivery = Delivery.Normal);
 
-    /// <inheritdoc cref="IInvoker.CancelQueued"/>
+    /// <summary>Fails an interrupted call's operations that still wait for a slot, with EINTR.</summary>
     void CancelQueued(CallToken call);
 }

@@ -1,7 +1,7 @@
 namespace BfsClient.FileSystem;
 
 [Flags]
-public enum OpenMode
+internal enum OpenMode
 {
     Read = 0,
     Write = 1,

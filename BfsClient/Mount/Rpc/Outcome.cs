@@ -5,7 +5,7 @@ namespace BfsClient.FileSystem;
 
 /// <summary>An error or a value.</summary>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct Outcome<T>(Errno Error, T Value)
+internal readonly record struct Outcome<T>(Errno Error, T Value)
 {
     public bool Failed => Error != Errno.Ok;
 

@@ -15,7 +15,7 @@ internal sealed class RpcClient(IRpcInvoker invoker) : IRpcInvoker
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null, Delivery delivery = Delivery.Normal) =>
-        invoker.InvokeAsync(operation, readOnly, body, call, delivery | (call?.StandsFor ?? Delivery.Normal));
+        invoker.InvokeAsync(operation, readOnly, body, call, delivery);
 
     /// <summary>Sends an Fsync at once, whatever mutations are queued.</summary>
     public async ValueTask<Errno> FsyncAsync(Credentials cred, FileHandle file, Delivery delivery)

@@ -13,7 +13,7 @@ namespace BfsClient.FileSystem;
 /// order, behind those that have priority. With a soft timeout, an operation without a timely result
 /// fails with EIO and its late result is ignored. Its slot stays busy until then, since the client never gives up.
 /// </summary>
-public abstract class SlotInvoker : IInvoker, IRpcInvoker
+internal abstract class SlotInvoker : IRpcInvoker
 {
     private readonly List<Slot> _slots = [];
     private readonly Stack<int> _freeSlots = new();
@@ -34,7 +34,7 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
     {
     }
 
-    private protected SlotInvoker(Func<long> nowMicros, Action<TimeSpan, Action> after, long timeoutMicros)
+    protected SlotInvoker(Func<long> nowMicros, Action<TimeSpan, Action> after, long timeoutMicros)
     {
         (_nowMicros, _after, _timeoutMicros) = (nowMicros, after, timeoutMicros);
     }
@@ -50,30 +50,19 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
     /// <summary>A caller waits for a result that is due soon; durable operations take longer.</summary>
     protected bool IsAwaited => _urgent > 0;
 
-    /// <summary>Sends an operation, or returns false if all slots are busy.</summary>
-    protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
-        TrySubmit(operation, kind == RequestKind.ReadOnly, tag);
-
-    /// <summary>For subclasses written against the first release, which had no durable requests.</summary>
-    protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, bool readOnly, long tag) =>
-        throw new NotSupportedException("a subclass must override one TrySubmit");
-
     /// <summary>
     /// May start to hash an operation's blocks on another thread. The operation keeps its place in the queue meanwhile;
     /// <see cref="SendQueued"/> must follow the task's end.
     /// </summary>
-    private protected virtual Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => null;
+    protected virtual Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => null;
 
+    /// <summary>Sends an operation, or returns false if all slots are busy.</summary>
     /// <param name="blocks">The result of <see cref="BeginHashing"/>; empty if it started nothing.</param>
-    private protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
-        ReadOnlySpan<Digest> blocks) => TrySubmit(operation, kind, tag);
+    protected abstract bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+        ReadOnlySpan<Digest> blocks);
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call = null) =>
-        ((IRpcInvoker)this).InvokeAsync(operation, readOnly, body, call, call?.StandsFor ?? Delivery.Normal);
-
-    ValueTask<InvokeResult> IRpcInvoker.InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
-        CallToken? call, Delivery delivery)
+        CallToken? call = null, Delivery delivery = Delivery.Normal)
     {
         if (call is { Interrupted: true })
         {
@@ -115,7 +104,7 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
     }
 
     /// <summary>To be called with every result, once for each tag that was submitted.</summary>
-    protected void Complete(long tag, ReadOnlySpan<byte> result, bool mayBeKept = false)
+    protected void Complete(long tag, ReadOnlySpan<byte> result, bool isLeased = false)
     {
         int index = (int)tag;
         BfsAssert.That((uint)index < (uint)_slots.Count && _slots[index].Busy);
@@ -125,7 +114,7 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
         Completions++;
         if (invocation is not null)
         {
-            Finish(invocation, Read(result, invocation.Body) with { MayBeKept = mayBeKept });
+            Finish(invocation, Read(result, invocation.Body) with { IsLeased = isLeased });
         }
         SendQueued();
     }
@@ -134,7 +123,7 @@ public abstract class SlotInvoker : IInvoker, IRpcInvoker
     /// No result will ever come: operations fail with EIO, now and later. They do so from a timer, so that a caller
     /// that retries cannot starve the loop.
     /// </summary>
-    private protected void GiveUp()
+    protected void GiveUp()
     {
         (_timeoutMicros, _timerSet) = (1_000, false);
         _deadlines.Clear();

@@ -37,6 +37,6 @@ internal sealed class SnapshotLease(IRpcInvoker inner, Func<long> nowMicros) : I
         {
             _untilMicros = nowMicros() + TermMicros;
         }
-        return result with { MayBeKept = readsFile };
+        return result with { IsLeased = readsFile };
     }
 }

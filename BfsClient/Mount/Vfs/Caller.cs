@@ -5,7 +5,7 @@ namespace BfsClient.FileSystem;
 /// <summary>The user behind a call.</summary>
 /// <param name="Pid">The calling thread, whose supplementary groups apply; 0 if unknown.</param>
 /// <param name="Call">Identifies the call for interruption; null if it cannot be interrupted.</param>
-public readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken? Call = null)
+internal readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken? Call = null)
 {
     /// <summary>
     /// The kernel has allowed it more than its user may do: see <see cref="FileLimits.CapableGroup"/>.

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace BfsClient;
 
 /// <summary>The options of a mount, as "-o" and fstab give them; docs/guide/using.md describes them.</summary>
-public sealed record MountOptions
+internal sealed record MountOptions
 {
     /// <summary>Users other than the mounting one may access the drive.</summary>
     public bool AllowOther { get; init; }

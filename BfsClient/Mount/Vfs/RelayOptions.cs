@@ -4,7 +4,7 @@ namespace BfsClient;
 /// <param name="MountPoint">
 /// An existing directory; absolute, without symbolic links. On Windows also a drive letter: "B:\".
 /// </param>
-public sealed record RelayOptions(string MountPoint, MountOptions Mount)
+internal sealed record RelayOptions(string MountPoint, MountOptions Mount)
 {
     /// <summary>How long the replicas may take to answer the first operation, milliseconds.</summary>
     public int ConnectMillis { get; init; } = 30_000;

@@ -3,13 +3,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>The reply to a Statfs.</summary>
-public readonly record struct DriveStatistics(uint BlockBytes, uint NameMax, ulong Blocks, ulong BlocksFree,
+internal readonly record struct DriveStatistics(uint BlockBytes, uint NameMax, ulong Blocks, ulong BlocksFree,
     ulong BlocksAvailable, ulong Inodes, ulong InodesFree);
 
 /// <summary>An entry of a listing, valid until the directory is read further.</summary>
 /// <param name="nextCookie">Where the listing continues after this entry.</param>
 /// <param name="settled">False if the attributes may lack local writes or mutations.</param>
-public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attributes, bool settled,
+internal readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attributes, bool settled,
     ReadOnlySpan<byte> name)
 {
     public ulong NextCookie { get; } = nextCookie;
@@ -20,4 +20,4 @@ public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attri
 }
 
 /// <summary>A directory entry.</summary>
-public readonly record struct FoundName(FileHandle Directory, FileHandle Entry, ReadOnlyMemory<byte> Name);
+internal readonly record struct FoundName(FileHandle Directory, FileHandle Entry, ReadOnlyMemory<byte> Name);

@@ -7,13 +7,10 @@ namespace BfsClient.FileSystem;
 /// <param name="First">The first byte.</param>
 /// <param name="Last">The last byte.</param>
 /// <param name="Pid">The process that requested it.</param>
-public readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last, uint Pid = 0)
+internal readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last, uint Pid = 0)
 {
     /// <summary>Ignores the owners.</summary>
     public bool ConflictsWith(in FileLock other) =>
         OfWhole == other.OfWhole && First <= other.Last && other.First <= Last
             && (Kind == LockKind.Exclusive || other.Kind == LockKind.Exclusive);
-
-    /// <summary>The released name of <see cref="ConflictsWith"/>.</summary>
-    public bool IsExcludedBy(in FileLock other) => ConflictsWith(other);
 }

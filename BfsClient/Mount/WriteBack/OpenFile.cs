@@ -7,7 +7,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>An open file or directory. As in POSIX, its operations run with the opener's credentials.</summary>
-public sealed class OpenFile
+internal sealed class OpenFile
 {
     private HashSet<ulong>? _lockOwners;
 
@@ -64,9 +64,6 @@ public sealed class OpenFile
     public bool WasRemoved => Attributes.Nlink == 0 && !Inode.Orphaned;
 
     public bool IsOnlyOpen => Inode.OpenCount == 1;
-
-    /// <summary>The released name of <see cref="IsOnlyOpen"/>.</summary>
-    public bool IsOnlyOpening => IsOnlyOpen;
 
     /// <summary>Its writes go to the end of the file.</summary>
     public bool Appends => (Mode & OpenMode.Append) != 0;

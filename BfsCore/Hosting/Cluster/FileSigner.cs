@@ -9,8 +9,7 @@ namespace BfsCore.Hosting;
 /// none. The file holds the end of the reserved block, then its complement as a check. Without a file the counter
 /// starts from the clock, so that a principal that lost its disk continues above all its earlier values.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FileCounter
+internal sealed class FileCounter
 {
     private const ulong BlockSize = 1024;
     private const int FileBytes = 16;

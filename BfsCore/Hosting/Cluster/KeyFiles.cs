@@ -5,8 +5,7 @@ using BfsCore.Crypto;
 namespace BfsCore.Hosting;
 
 /// <summary>Long-term keys (§4.2): P-256 private keys as PKCS#8 PEM in files that only their owner may read.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class KeyFiles
+internal static class KeyFiles
 {
     private const UnixFileMode Others = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute
         | UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;

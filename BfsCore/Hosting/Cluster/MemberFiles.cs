@@ -6,8 +6,7 @@ namespace BfsCore.Hosting;
 /// The membership changes that this machine knows, one file each beside the cluster file. They are signed, and may be
 /// copied to other machines with it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MemberFiles
+internal static class MemberFiles
 {
     /// <summary>The directory for changes that turned out not to be in force.</summary>
     private const string SupersededName = "superseded";

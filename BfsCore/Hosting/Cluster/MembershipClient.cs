@@ -19,8 +19,7 @@ public sealed class MembershipException : Exception
 }
 
 /// <summary>The administrator's client: has the replicas agree on a membership change.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MembershipClient
+internal static class MembershipClient
 {
     /// <summary>Rounds of queries before silence is a reason to refuse: a busy machine misses one.</summary>
     private const int Attempts = 3;

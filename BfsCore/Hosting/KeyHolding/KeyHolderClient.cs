@@ -17,8 +17,7 @@ public sealed class KeyHolderException : IOException
 /// one local round trip.
 /// </summary>
 [SupportedOSPlatform("linux")]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class KeyHolderClient : ISigner, IDisposable
+internal sealed class KeyHolderClient : ISigner, IDisposable
 {
     private const int CallMillis = 10_000;
     private const int RetryMillis = 10;

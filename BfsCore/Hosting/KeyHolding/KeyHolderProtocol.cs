@@ -4,8 +4,7 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.KeyHolding;
 
 /// <summary>The calls of <see cref="ISigner"/>, as a replica sends them to its key holder.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum KeyHolderCall : byte
+internal enum KeyHolderCall : byte
 {
     /// <summary>No argument; the result is a u64.</summary>
     NextCounter = 1,
@@ -22,8 +21,7 @@ public enum KeyHolderCall : byte
 /// and its public key (65 bytes). Then calls and results alternate. Call: call u8, zero u8, argument size u16,
 /// argument. Result: status u8 (0 done, 1 refused), zero u8, result size u16, result.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class KeyHolderProtocol
+internal static class KeyHolderProtocol
 {
     public const int HeaderBytes = 4;
     public const int SignatureBytes = 64;

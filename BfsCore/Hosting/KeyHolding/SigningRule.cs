@@ -9,8 +9,7 @@ namespace BfsCore.Hosting.KeyHolding;
 /// signs the replica's statements of the last membership change, of the registry and of a client's counter, which do
 /// not claim freshness.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class SigningRule
+internal static class SigningRule
 {
     private const int RequestClientAt = 48;
     private const int RequestTimestampAt = 64;

@@ -412,13 +412,13 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     }
 
     /// <summary>Statistics of the link to each replica; zeros without channels, as on one machine.</summary>
-    public IReadOnlyList<LinkReport> Links =>
+    internal IReadOnlyList<LinkReport> Links =>
         [.. Enumerable.Range(0, _config.N).Select(i => LinkTo(new ReplicaId(i)))];
 
     public long RoundTripMicros(ReplicaId replica) => LinkTo(replica).RoundTripMicros;
 
     /// <summary>One of <see cref="Links"/>.</summary>
-    public LinkReport LinkTo(ReplicaId replica) => _channels?.To(replica.Value)?.Report ?? default;
+    internal LinkReport LinkTo(ReplicaId replica) => _channels?.To(replica.Value)?.Report ?? default;
 
     bool ILinkMonitor.MonitorsLinks => _channels is not null || (_streams is not null && _self < 0);
 

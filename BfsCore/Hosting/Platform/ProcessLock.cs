@@ -9,8 +9,7 @@ namespace BfsCore.Hosting;
 /// and reports its holder, so a pid from here is never a recycled one. The file also holds the pid as text: for
 /// operators, and for Windows, which does not report who has a file open.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ProcessLock : IDisposable
+internal sealed class ProcessLock : IDisposable
 {
     /// <summary>The holder has no pid in this namespace. Never send it a signal.</summary>
     internal const int UnknownHolder = 0;

@@ -6,16 +6,14 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting;
 
 /// <summary>The credentials of a Unix socket's peer.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct SocketPeer(int Pid, uint Uid);
+internal readonly record struct SocketPeer(int Pid, uint Uid);
 
 /// <summary>
 /// Unix stream sockets. Their paths are limited to 107 bytes, so they are reached through a descriptor of their
 /// directory, which may then have any name.
 /// </summary>
 [SupportedOSPlatform("linux")]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class UnixSockets
+internal static class UnixSockets
 {
     private const int SocketLevel = 1;
     private const int PeerCredentials = 17;

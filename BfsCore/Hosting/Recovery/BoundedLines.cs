@@ -4,8 +4,7 @@ using System.Text;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>Reads UTF-8 lines from an untrusted source. A line that is too long ends the input.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class BoundedLines(Stream stream, int maxBytes)
+internal sealed class BoundedLines(Stream stream, int maxBytes)
 {
     private readonly byte[] _buffer = new byte[4096];
     private readonly List<byte> _line = [];

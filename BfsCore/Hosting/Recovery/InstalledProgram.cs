@@ -4,8 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>What installing a program has changed.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum InstallResult
+internal enum InstallResult
 {
     /// <summary>This version was installed already.</summary>
     Unchanged,
@@ -23,8 +22,7 @@ public enum InstallResult
 /// <summary>A program file that did not match the manifest.</summary>
 /// <param name="Problem">"changed", "missing" or "extra".</param>
 /// <param name="SavedAs">Where the found file is kept for analysis; null when there was none.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record TamperedFile(string Name, string Problem, string? SavedAs);
+internal sealed record TamperedFile(string Name, string Problem, string? SavedAs);
 
 /// <summary>
 /// One replica's program on disk. The replica runs from program/. monitor/ holds the manifest and a read-only copy,
@@ -32,8 +30,7 @@ public sealed record TamperedFile(string Name, string Problem, string? SavedAs);
 /// </summary>
 /// <param name="entryFile">The file that is run.</param>
 [SupportedOSPlatform("linux")]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
+internal sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
     string entryFile = InstalledProgram.EntryFile)
 {
     /// <summary>The file that is run for a drive.</summary>

@@ -5,8 +5,7 @@ namespace BfsCore.Hosting.Recovery;
 
 /// <summary>Sends a command to the recovery monitor of a local replica.</summary>
 [SupportedOSPlatform("linux")]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MonitorConnection
+internal static class MonitorConnection
 {
     /// <summary>A record with thousands of damaged pages fits.</summary>
     private const int MaxLineBytes = 16 << 20;

@@ -3,8 +3,7 @@ using System.Text.Json.Serialization;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>A command on a recovery monitor's socket: one line of JSON.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record MonitorCommand
+internal sealed record MonitorCommand
 {
     public const string Start = "start";
     public const string Stop = "stop";
@@ -21,8 +20,7 @@ public sealed record MonitorCommand
 }
 
 /// <summary>A line of a recovery monitor's reply: any number of progress lines, then a final one.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record MonitorLine
+internal sealed record MonitorLine
 {
     /// <summary>Progress, for the operator.</summary>
     public string? Text { get; init; }

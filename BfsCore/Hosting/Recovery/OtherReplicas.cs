@@ -6,8 +6,7 @@ namespace BfsCore.Hosting.Recovery;
 /// Decides whether a replica may recover now. A recovering replica counts as one of the f faults, so all others
 /// must participate (pitfall 40).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class OtherReplicas
+internal static class OtherReplicas
 {
     internal static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
 

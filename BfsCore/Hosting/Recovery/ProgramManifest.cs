@@ -8,8 +8,7 @@ namespace BfsCore.Hosting.Recovery;
 /// A program's files and their SHA-256 digests, which §4.2 keeps in read-only memory. The text format is that of
 /// sha256sum.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ProgramManifest
+internal sealed class ProgramManifest
 {
     private const int HexDigits = 64;
     private const int MaxFileBytes = 1 << 20;

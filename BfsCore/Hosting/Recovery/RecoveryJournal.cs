@@ -5,8 +5,7 @@ namespace BfsCore.Hosting.Recovery;
 /// <summary>
 /// The append-only file of one replica's recovery records. A full file becomes NAME.1, and replaces the one before.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RecoveryJournal
+internal static class RecoveryJournal
 {
     /// <summary>About two months of hourly recoveries.</summary>
     internal const int RotationBytes = 1 << 20;

@@ -4,20 +4,17 @@ using BfsCore.Hosting.Replicas;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>A phase of a recovery as in Table 8.11.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record PhaseTime(string Name, double Millis);
+internal sealed record PhaseTime(string Name, double Millis);
 
 /// <summary>A page that did not match its digest or the other replicas.</summary>
 /// <param name="What">What it belongs to, as far as that is known: "inode 17 (/src/main.c)".</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record CorruptPage(long Page, string? What);
+internal sealed record CorruptPage(long Page, string? What);
 
 /// <summary>
 /// The record of one recovery, or of damage found without one; one line of JSON in recoveries.jsonl. What a compromised
 /// replica reported before its restart cannot be trusted.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RecoveryRecord
+internal sealed record RecoveryRecord
 {
     /// <summary>The <see cref="Outcome"/> if the replica was left running, as it would not have come back.</summary>
     internal const string Refused = "refused";

@@ -5,8 +5,7 @@ namespace BfsCore.Hosting.Recovery;
 /// clock alone, so recovery monitors agree on them without communication. Turns go from the last replica to the first:
 /// views count upwards, so a primary never hands over to the replica that recovers next.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class WatchdogSchedule
+internal static class WatchdogSchedule
 {
     /// <summary>A replica's first turn after a moment; null if there is no watchdog.</summary>
     /// <param name="after">UTC.</param>

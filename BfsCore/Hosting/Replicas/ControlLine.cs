@@ -6,8 +6,7 @@ namespace BfsCore.Hosting.Recovery;
 /// <summary>
 /// A message between a recovery monitor and its replica: one line of JSON on the replica's standard input or output.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ControlLine
+internal sealed record ControlLine
 {
     /// <summary>To the replica: hand over if primary, check the memory, save, and exit.</summary>
     public const string Save = "save";

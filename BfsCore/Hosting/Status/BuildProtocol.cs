@@ -8,8 +8,7 @@ namespace BfsCore.Hosting;
 /// <param name="Build">Version and commit.</param>
 /// <param name="Speaks">The latest <see cref="ProtocolVersion"/> that it supports.</param>
 /// <param name="InForce">The version in force, as far as it knows; null while its state is incomplete.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct BuildReport(string Build, int Speaks, int? InForce)
+internal readonly record struct BuildReport(string Build, int Speaks, int? InForce)
 {
     /// <summary>This program's build, as "bfs --version" prints it.</summary>
     public static string Own { get; } = typeof(BuildReport).Assembly
@@ -26,8 +25,7 @@ public readonly record struct BuildReport(string Build, int Speaks, int? InForce
 /// version in force i32 (-1: unknown), zero u32, the build's name in ASCII, zeros. Replicas of earlier builds do not
 /// answer.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class BuildProtocol
+internal static class BuildProtocol
 {
     /// <summary>The size of a query and of its answer.</summary>
     public const int SizeBytes = 128;

@@ -8,8 +8,7 @@ namespace BfsCore.Hosting;
 /// header of <see cref="MonitorProtocol"/>, with kinds 4 and 5. The answer continues: id i32, zero u32, then for each
 /// replica packets sent i64, retransmissions i64, round-trip time i64 (microseconds).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class LinksProtocol
+internal static class LinksProtocol
 {
     private const int HeaderBytes = 24;
     private const int LinkBytes = 24;

@@ -7,8 +7,7 @@ using BfsCore.Hosting.Net;
 namespace BfsCore.Hosting;
 
 /// <summary>Queries the status of a cluster's replicas.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MonitorClient
+internal static class MonitorClient
 {
     private const int ResendMillis = 100;
 

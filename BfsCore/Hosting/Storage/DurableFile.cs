@@ -5,8 +5,7 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting;
 
 /// <summary>Replaces files atomically: a crash leaves the old content or the new, never a mixture.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class DurableFile
+internal static class DurableFile
 {
     /// <summary>Writes a temporary file, syncs it, renames it and syncs the directory.</summary>
     /// <param name="secret">The file is readable only by its owner from the start.</param>

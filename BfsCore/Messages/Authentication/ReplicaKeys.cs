@@ -11,8 +11,7 @@ namespace BfsCore.Crypto;
 /// In BFT-PK (§2.3) what goes to all replicas or to clients is signed with the long-term key instead; session keys
 /// remain for what one replica tells another and nobody else needs to believe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork network, IKeyExchange exchange,
+internal sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork network, IKeyExchange exchange,
     IEntropy entropy, IStableStore store, SignatureBudget budget) : IPeerKeys
 {
     private const long AnswerIntervalMicros = 100_000;

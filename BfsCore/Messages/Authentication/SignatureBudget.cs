@@ -4,8 +4,7 @@ namespace BfsCore.Crypto;
 /// Bounds the signature checks per tenth of a second that peers can cause (§5.5, pitfall 2). Checks requested under a
 /// replica's MAC are counted apart from those in an unauthenticated name.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SignatureBudget(int replicas, int clients)
+internal sealed class SignatureBudget(int replicas, int clients)
 {
     private const long PeriodMicros = 100_000;
 

@@ -1,8 +1,7 @@
 namespace BfsCore.State;
 
 /// <summary>One thing to fetch: the children of a partition, or (with a mask) pages of a family.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FetchItem
+internal sealed class FetchItem
 {
     /// <summary>As in messages: counted from the checkpoint's root.</summary>
     public int Level { get; internal init; }
@@ -57,5 +56,4 @@ public sealed class FetchItem
 /// <param name="Settled">Pages that arrived; META-DATA counts as one.</param>
 /// <param name="Complete">Everything that was requested has arrived.</param>
 /// <param name="Wrong">The reply does not match its digest.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct FetchAnswer(FetchItem? Item, int Settled, bool Complete, bool Wrong);
+internal readonly record struct FetchAnswer(FetchItem? Item, int Settled, bool Complete, bool Wrong);

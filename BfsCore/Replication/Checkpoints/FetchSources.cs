@@ -7,8 +7,7 @@ namespace BfsCore.State;
 /// congestion window. A timeout halves the window and a reply widens it, so that network buffers do not overflow and a
 /// dead replica gets few requests. A replica that sent a wrong reply is used only if there is no other.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FetchSources(int n)
+internal sealed class FetchSources(int n)
 {
     /// <summary>The initial, smallest and largest (2 MB) window: pages in flight from one replica.</summary>
     public const int FirstWindow = 64;

@@ -12,8 +12,7 @@ namespace BfsCore.State;
 /// The state must be that of its newest checkpoint (rolled back to it) when a transfer starts, and nothing else may
 /// change it until <see cref="Done"/>.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StateTransfer
+internal sealed class StateTransfer
 {
     /// <summary>Bounds the waiting items, and what a change of the target wastes.</summary>
     private const int MaxMetaDataInFlight = 64;

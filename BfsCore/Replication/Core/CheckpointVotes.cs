@@ -7,8 +7,7 @@ namespace BfsCore.Replication;
 /// CHECKPOINT messages above the stable checkpoint: the votes between the water marks, and each replica's latest
 /// announcements at any number, which show this replica that it has fallen behind (§5.3.2).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class CheckpointVotes
+internal sealed class CheckpointVotes
 {
     private sealed class Row(int n)
     {

@@ -1,8 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>A log that discards its records, for benchmarks and for tests without restarts.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ForgetfulVoteLog : IVoteLog
+internal sealed class ForgetfulVoteLog : IVoteLog
 {
     private byte[] _buffer = new byte[4096];
     private int _reserved;

@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// <param name="Cleared">Pages that differed and became zeros.</param>
 /// <param name="Repaired">The previous state was damaged, not only old.</param>
 /// <param name="Micros">How long it took, from the first FETCH on.</param>
-public readonly record struct StateTransferReport(SeqNum Checkpoint, long Fetched, long Cleared,
+internal readonly record struct StateTransferReport(SeqNum Checkpoint, long Fetched, long Cleared,
     bool Repaired, long Micros);
 
 /// <summary>

@@ -4,8 +4,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>A request of a batch in the log.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public struct BatchItem
+internal struct BatchItem
 {
     /// <summary>The client's index in the cluster file; negative if the request names no client.</summary>
     public int ClientIndex;
@@ -38,8 +37,7 @@ public struct BatchItem
 /// The phases are: has a pre-prepare, pre-prepared, prepared, committed. Entries are reused round-robin, with their
 /// buffers.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogEntry
+internal sealed class LogEntry
 {
     private BatchItem[] _items = [];
     private byte[] _prePrepare = [];

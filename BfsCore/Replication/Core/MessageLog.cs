@@ -4,8 +4,7 @@ namespace BfsCore.Replication;
 /// The message log. It holds the sequence numbers between the water marks and, until their entries are reused, the L
 /// numbers below the low one, for retransmission to replicas that are slightly behind.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class MessageLog(ClusterConfig config, RequestPool pool)
+internal sealed class MessageLog(ClusterConfig config, RequestPool pool)
 {
     private readonly LogEntry[] _entries =
         [.. Enumerable.Range(0, 2 * config.LogSize).Select(_ => new LogEntry(config.Format))];

@@ -3,8 +3,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>A complete batch: its pre-prepare as first received, and the separately transmitted requests.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IReadOnlyList<byte[]> Bodies)
+internal sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IReadOnlyList<byte[]> Bodies)
 {
     /// <summary>As <see cref="LogEntry.WholeBytes"/>.</summary>
     public long WholeBytes => 4 + PrePrepare.Length + Bodies.Sum(b => 4L + b.Length);
@@ -14,8 +13,7 @@ public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IRea
 /// The batches of earlier views that PSet and QSet refer to (§3.2.4), which a new view may need. Bounded by f+2 batches
 /// for each sequence number of the log.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class OldBatches(ClusterConfig config)
+internal sealed class OldBatches(ClusterConfig config)
 {
     private readonly Dictionary<(SeqNum Seq, Digest Digest), OldBatch> _batches = [];
 

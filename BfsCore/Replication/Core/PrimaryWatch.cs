@@ -14,8 +14,7 @@ namespace BfsCore.Replication;
 /// faster, and it is reset after f+1 of them, one of which is correct. So a false positive costs a view change or two,
 /// at least <see cref="GraceMicros"/> apart.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PrimaryWatch(int n)
+internal sealed class PrimaryWatch(int n)
 {
     /// <summary>The minimum length of a throughput measurement window.</summary>
     private const long MinWindowMicros = 1_000_000;

@@ -1,7 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>Why a message was ignored.</summary>
-public enum DropReason
+internal enum DropReason
 {
     Malformed,
     UnknownTag,
@@ -29,7 +29,7 @@ public enum DropReason
 /// <summary>
 /// Counts since the replica started. Tests assert on them, because the algorithm masks faults (§10 of the design).
 /// </summary>
-public sealed class ReplicaCounters
+internal sealed class ReplicaCounters
 {
     private readonly long[] _drops = new long[Enum.GetValues<DropReason>().Length];
 

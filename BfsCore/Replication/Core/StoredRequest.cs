@@ -8,8 +8,7 @@ namespace BfsCore.Replication;
 /// A request held by a replica: the whole message in a pooled, reference-counted buffer, shared by the client's slot
 /// and the log entries whose batches contain it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StoredRequest
+internal sealed class StoredRequest
 {
     private RequestAge _age;
 
@@ -121,8 +120,7 @@ public sealed class StoredRequest
 /// A pool of request buffers, with four size classes per power of two; the steady state allocates nothing. A log holds
 /// thousands of requests: in maximum-size buffers, 4 KB requests would take as much memory as the drive's data.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RequestPool(MessageFormat format)
+internal sealed class RequestPool(MessageFormat format)
 {
     private const int MinBits = 9;
     private const int MinPinnedBytes = 128 << 10;

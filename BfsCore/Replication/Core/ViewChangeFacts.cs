@@ -3,8 +3,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>The content of a VIEW-CHANGE: h, C, P and Q of §3.2.4, each set in ascending sequence order.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
+internal sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
     IReadOnlyList<ViewChangeEntry> Checkpoints,
     IReadOnlyList<ViewChangeEntry> Prepared, IReadOnlyList<ViewChangeEntry> PrePrepared)
 {

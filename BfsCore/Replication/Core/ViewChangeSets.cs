@@ -6,8 +6,7 @@ namespace BfsCore.Replication;
 /// PSet and QSet (§3.2.4, Figure 3-2): the batches that prepared and that pre-prepared here in earlier views, for the
 /// numbers of the log. Sorted by sequence number, as in a VIEW-CHANGE.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ViewChangeSets(int f)
+internal sealed class ViewChangeSets(int f)
 {
     private readonly SortedDictionary<long, ViewChangeEntry> _prepared = [];
     private readonly SortedDictionary<long, List<ViewChangeEntry>> _prePrepared = [];

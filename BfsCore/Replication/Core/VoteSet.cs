@@ -5,8 +5,7 @@ namespace BfsCore.Replication;
 
 /// <summary>The votes of one kind for one sequence number: each replica's first digest in the current view.</summary>
 /// <param name="signed">Stores signatures too, for transferable certificates (BFT-PK).</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class VoteSet(int n, bool signed = false)
+internal sealed class VoteSet(int n, bool signed = false)
 {
     private readonly Digest[] _digests = new Digest[n];
     private readonly byte[] _signatures = new byte[signed ? n * MessageFormat.SignatureBytes : 0];

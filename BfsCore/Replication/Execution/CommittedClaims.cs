@@ -4,8 +4,7 @@ namespace BfsCore.Replication;
 /// Other replicas' reports of committed batches above the last that committed here. f+1 matching claims include a
 /// correct replica's, so the batch did commit.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class CommittedClaims
+internal sealed class CommittedClaims
 {
     private sealed class Row(int n)
     {

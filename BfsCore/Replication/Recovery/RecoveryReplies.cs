@@ -3,8 +3,7 @@ namespace BfsCore.Replication;
 /// <summary>
 /// The replies to a recovery request: the sequence number and view in which each replica executed it (§4.3.2).
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RecoveryReplies(int n)
+internal sealed class RecoveryReplies(int n)
 {
     private readonly SeqNum[] _seq = new SeqNum[n];
     private readonly View[] _view = new View[n];

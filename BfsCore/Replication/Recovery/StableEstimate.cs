@@ -9,8 +9,7 @@ namespace BfsCore.Replication;
 /// thesis. One that may have lost its log does not, since those values may be lost; so a faulty replica can keep it
 /// non-voting, but cannot make it vote too early.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StableEstimate(int n, int f, ReplicaId self)
+internal sealed class StableEstimate(int n, int f, ReplicaId self)
 {
     private readonly Quorums _quorums = Quorums.Byzantine(f);
     private readonly SeqNum[] _checkpoint = new SeqNum[n];

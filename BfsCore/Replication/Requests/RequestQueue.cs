@@ -5,8 +5,7 @@ namespace BfsCore.Replication;
 /// but may skip those of a client that already has its share of the batch.
 /// </summary>
 /// <param name="firstArrival">The base of the arrival numbers, so that those of two queues differ.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RequestQueue(long firstArrival = 0)
+internal sealed class RequestQueue(long firstArrival = 0)
 {
     private readonly LinkedList<StoredRequest> _requests = new();
     private long _arrivals = firstArrival;

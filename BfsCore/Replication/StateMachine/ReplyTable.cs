@@ -14,8 +14,7 @@ namespace BfsCore.Replication;
 /// results. No result fills an area: the ends of a client's first two areas hold its verifiers. The rest of page 0 and
 /// the end of each client's last area belong to the <see cref="RegistryTable"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplyTable
+internal sealed class ReplyTable
 {
     private const int RecordBytes = 512;
     private const int RecordHeaderBytes = 56;

@@ -6,8 +6,7 @@ namespace BfsCore.Replication;
 /// The decision procedure of Figure 3-3, as a pure function of the set S of view-changes. The primary computes the
 /// decision; backups check that it is one that S supports.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class NewViewDecision
+internal static class NewViewDecision
 {
     /// <summary>
     /// The checkpoint to start from: the highest that f+1 messages name, with 2f+1 messages (counted over all of S,

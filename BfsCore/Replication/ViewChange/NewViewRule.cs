@@ -1,8 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>Derives a new view from its set S of view-changes; always a pure function of S.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface INewViewRule
+internal interface INewViewRule
 {
     /// <summary>The checkpoint to start from.</summary>
     bool TryChooseCheckpoint(IReadOnlyList<ViewChangeFacts> s, out SeqNum seq, out Digest digest);
@@ -23,8 +22,7 @@ public interface INewViewRule
 }
 
 /// <summary>The rule for view-changes with MACs, whose contents are unproven claims: Figure 3-3.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ClaimsRule(int f) : INewViewRule
+internal sealed class ClaimsRule(int f) : INewViewRule
 {
     public bool TryChooseCheckpoint(IReadOnlyList<ViewChangeFacts> s, out SeqNum seq, out Digest digest) =>
         NewViewDecision.TryChooseCheckpoint(s, f, out seq, out digest);
@@ -47,8 +45,7 @@ public sealed class ClaimsRule(int f) : INewViewRule
 /// View-changes of BFT-PK, whose checkpoints and prepared batches are proven (§2.3.5): the latest checkpoint; for each
 /// number above it the batch that prepared in the highest view, or null.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class CertificatesRule : INewViewRule
+internal sealed class CertificatesRule : INewViewRule
 {
     public bool TryChooseCheckpoint(IReadOnlyList<ViewChangeFacts> s, out SeqNum seq, out Digest digest)
     {

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <param name="To">The view it left for: the last of them if several failed.</param>
 /// <param name="LeftMicros">When it left <paramref name="From"/>, monotonic.</param>
 /// <param name="EnteredMicros">When it entered <paramref name="To"/>, monotonic; 0 while it has not.</param>
-public readonly record struct ViewChangeSummary(View From, View To, ViewChangeReason Reason, long LeftMicros,
+internal readonly record struct ViewChangeSummary(View From, View To, ViewChangeReason Reason, long LeftMicros,
     long EnteredMicros);
 
 /// <summary>Records view changes for operators; it has no effect on the protocol.</summary>

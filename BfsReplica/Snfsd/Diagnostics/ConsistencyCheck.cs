@@ -4,7 +4,7 @@ namespace BfsReplica.Snfsd;
 /// Checks a volume's invariants, like fsck: every used block is referenced exactly once, and bitmaps, counts, names,
 /// link counts, parents, orphan lists, quotas, chunks and the delegation agree. Slow: it reads all metadata.
 /// </summary>
-public static class ConsistencyCheck
+internal static class ConsistencyCheck
 {
     /// <summary>How often it visits each inode that is in use.</summary>
     internal const int Passes = 2;

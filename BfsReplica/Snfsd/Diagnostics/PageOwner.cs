@@ -4,7 +4,7 @@ using System.Text;
 namespace BfsReplica.Snfsd;
 
 /// <summary>What a page of the replicated state is for.</summary>
-public enum PageKind
+internal enum PageKind
 {
     /// <summary>No page of the state, or one that the file system does not use.</summary>
     Outside,
@@ -63,7 +63,7 @@ public enum PageKind
 /// <param name="IsOpenUnlinked">Whether it has no name because it was unlinked while a mount held it open, or because
 /// it is reserved.</param>
 /// <param name="IsUnreadable">Whether its fields are invalid.</param>
-public readonly record struct PageInode(uint Number, string? Path, bool IsDirectory, bool IsOpenUnlinked,
+internal readonly record struct PageInode(uint Number, string? Path, bool IsDirectory, bool IsOpenUnlinked,
     bool IsUnreadable)
 {
     /// <summary>For people, like <c>inode 17 (/src/main.c)</c>.</summary>
@@ -83,7 +83,7 @@ public readonly record struct PageInode(uint Number, string? Path, bool IsDirect
 /// <summary>What a page belongs to.</summary>
 /// <param name="Page">The page number as requested.</param>
 /// <param name="Kind">What it is for.</param>
-public sealed record PageOwner(long Page, PageKind Kind)
+internal sealed record PageOwner(long Page, PageKind Kind)
 {
     /// <summary>The most inodes that are listed for a page of the inode table.</summary>
     public const int MaxNamed = 3;

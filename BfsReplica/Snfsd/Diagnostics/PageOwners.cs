@@ -8,7 +8,7 @@ namespace BfsReplica.Snfsd;
 /// region may hold anything: invalid structures are reported as such, and each is read a bounded number of times.
 /// Deterministic and read-only.
 /// </summary>
-public static class PageOwners
+internal static class PageOwners
 {
     /// <summary>
     /// One owner for each page, in the order of the pages. However many there are, the block maps are read once, and

@@ -90,7 +90,8 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
         Complete(tag, result, Client.ResultMayBeKept);
     }
 
-    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
+    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+        ReadOnlySpan<Digest> blocks)
     {
         if (!Client.TryInvoke(operation, kind, tag))
         {

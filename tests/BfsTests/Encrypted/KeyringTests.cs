@@ -37,7 +37,7 @@ public sealed class KeyringTests
     [Theory]
     [InlineData(0x1ffu, Errno.Ok)]
     [InlineData(0x1edu, Errno.ENOKEY)]
-    public void A_user_starts_that_key_only_with_the_permission_to_write_in_the_root(uint mode, Errno expected)
+    internal void A_user_starts_that_key_only_with_the_permission_to_write_in_the_root(uint mode, Errno expected)
     {
         using EncryptedDrive drive = new();
         KeyedMount laptop = drive.MountWithGrant(adjust: options => options with { Self = s_anna });

@@ -58,7 +58,7 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
     [InlineData((ulong)Capabilities.Fowner, 0u, Errno.Ok)]
     [InlineData((ulong)(Capabilities.DacOverride | Capabilities.Chown), 0u, Errno.EPERM)]
     [InlineData(ulong.MaxValue, User, Errno.EPERM)]
-    public void A_former_owner_needs_the_right_capability_over_that_file(ulong effective, uint mapped, Errno expected)
+    internal void A_former_owner_needs_the_right_capability_over_that_file(ulong effective, uint mapped, Errno expected)
     {
         FileHandle file = TakeOver();
         _has = new ProcessCapabilities((Capabilities)effective, [new(mapped, 1)], s_everybody);

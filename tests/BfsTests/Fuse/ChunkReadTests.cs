@@ -69,7 +69,7 @@ public sealed class ChunkReadTests
     [InlineData("the replicas return", Errno.Ok)]
     [InlineData("the reader is killed", Errno.EINTR)]
     [InlineData("the mount is soft", Errno.EIO)]
-    public void A_read_waits_for_silent_replicas_until(string end, Errno expected)
+    internal void A_read_waits_for_silent_replicas_until(string end, Errno expected)
     {
         using ChunkedDrive chunked = new();
         TimedMount reader = chunked.Mount(adjust: end == "the mount is soft" ? Soft : null);

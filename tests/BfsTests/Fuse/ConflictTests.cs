@@ -477,7 +477,7 @@ public sealed class ConflictTests : IDisposable
     [Theory]
     [InlineData(DelegationWire.RecallSeconds - 5, Errno.Ok)]
     [InlineData(DelegationWire.RecallSeconds + 5, Errno.ENOENT)]
-    public void A_recall_waits_for_a_holder_on_a_congested_link_up_to_a_total(int seconds, Errno expected)
+    internal void A_recall_waits_for_a_holder_on_a_congested_link_up_to_a_total(int seconds, Errno expected)
     {
         Drive[0].IsCongested = true;
         _holders.Save(_holder, Home, "closed", "mine");

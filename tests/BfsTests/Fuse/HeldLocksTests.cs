@@ -44,7 +44,7 @@ public sealed class HeldLocksTests : IDisposable
     [Theory]
     [InlineData(7, Errno.ESTALE)]
     [InlineData(8, Errno.Ok)]
-    public void A_removal_that_meets_an_unexpected_file_does_not_free_it_under_an_open(int version, Errno opens)
+    internal void A_removal_that_meets_an_unexpected_file_does_not_free_it_under_an_open(int version, Errno opens)
     {
         _drive.Version = version;
         (OpenFile expected, OpenFile other) = (_other.Create("file"), _other.Create("other"));

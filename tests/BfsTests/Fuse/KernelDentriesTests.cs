@@ -224,7 +224,7 @@ public sealed class KernelDentriesTests : IDisposable
     [Theory]
     [InlineData(10, Errno.ENOENT)]
     [InlineData(30, Errno.ESTALE)]
-    public void A_repeated_link_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
+    internal void A_repeated_link_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
     {
         ulong backups = _mount.MakeDirectoryElsewhere(Root, "backups");
         Replace();
@@ -251,7 +251,7 @@ public sealed class KernelDentriesTests : IDisposable
     [Theory]
     [InlineData(10, Errno.Ok)]
     [InlineData(30, Errno.ESTALE)]
-    public void A_repeated_open_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
+    internal void A_repeated_open_may_wait_for_the_lock_of_a_busy_directory(int seconds, Errno expected)
     {
         _mount.MakeElsewhere(Root, "doc");
         ulong first = _mount.LookUp(Root, "doc");

@@ -403,7 +403,7 @@ public sealed class MutationQueueTests
                 Execute(ref reader, ref body);
             }
             TestDrive.RunContinuationsHere();
-            task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, MayBeKept: true));
+            task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, IsLeased: true));
             return true;
         }
 

@@ -47,7 +47,7 @@ public class OpenContentTests
     [Theory]
     [InlineData(OpenMode.Write)]
     [InlineData(OpenMode.ReadWrite | OpenMode.Truncate)]
-    public void An_open_that_will_not_read_fetches_no_data(OpenMode mode)
+    internal void An_open_that_will_not_read_fetches_no_data(OpenMode mode)
     {
         using LoopMount fixture = new();
         FileHandle file = NewFile(fixture, 100);

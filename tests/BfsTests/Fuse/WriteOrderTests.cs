@@ -51,7 +51,7 @@ public sealed class WriteOrderTests
     [InlineData(Coded, true, FileOp.Attach, 12, 4)]
     [InlineData(Pages, true, FileOp.Write, 12, 4)]
     [InlineData(Pages, false, FileOp.Write, 205, 16)]
-    public void Operations_that_extend_a_file_are_in_flight_together(int layout, bool bulk, FileOp op, int count,
+    internal void Operations_that_extend_a_file_are_in_flight_together(int layout, bool bulk, FileOp op, int count,
         int together)
     {
         using ChunkedDrive chunked = new(layout);

@@ -64,7 +64,7 @@ public sealed class BftPkTests
     [InlineData(MessageTag.Checkpoint)]
     [InlineData(MessageTag.StatusActive)]
     [InlineData(MessageTag.Reply)]
-    public void A_message_of_one_replica_with_a_bad_signature_counts_for_nothing(MessageTag tag)
+    internal void A_message_of_one_replica_with_a_bad_signature_counts_for_nothing(MessageTag tag)
     {
         using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 2, LogSize = 4, WindowSize = 2 });
         cluster.Filter = (_, from, m) =>

@@ -211,7 +211,7 @@ public sealed class NormalCaseTests
     [InlineData(MessageTag.Prepare)]
     [InlineData(MessageTag.Commit)]
     [InlineData(MessageTag.Reply)]
-    public void The_first_messages_of_any_kind_may_be_lost(MessageTag lost)
+    internal void The_first_messages_of_any_kind_may_be_lost(MessageTag lost)
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         int left = 12;

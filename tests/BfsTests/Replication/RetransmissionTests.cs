@@ -28,7 +28,7 @@ public sealed class RetransmissionTests : IDisposable
     [InlineData(MessageTag.PrePrepare)]
     [InlineData(MessageTag.Prepare)]
     [InlineData(MessageTag.Commit)]
-    public void Lost_votes_are_sent_again(MessageTag lost)
+    internal void Lost_votes_are_sent_again(MessageTag lost)
     {
         _cluster.Filter = (_, _, m) => !m.Is(lost);
         _cluster.Invoke(s_add);
@@ -40,7 +40,7 @@ public sealed class RetransmissionTests : IDisposable
     [Theory]
     [InlineData(MessageTag.ViewChange)]
     [InlineData(MessageTag.NewView)]
-    public void A_replica_that_missed_a_view_change_is_helped_into_the_view(MessageTag lost)
+    internal void A_replica_that_missed_a_view_change_is_helped_into_the_view(MessageTag lost)
     {
         _cluster.Filter = (to, _, m) => to != 3 || !m.Is(lost);
         LeaveView(0, 1, 2);

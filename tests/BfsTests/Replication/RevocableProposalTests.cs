@@ -147,7 +147,7 @@ public sealed class RevocableProposalTests
     [InlineData(9, false, PrePrepareFlags.None)]
     [InlineData(9, true, PrePrepareFlags.Revocable)]
     [InlineData(8, true, PrePrepareFlags.None)]
-    public void Proposals_are_revocable_only_from_version_9_and_while_a_backup_does_not_vote(int version,
+    internal void Proposals_are_revocable_only_from_version_9_and_while_a_backup_does_not_vote(int version,
         bool isBackupDown, PrePrepareFlags expected)
     {
         using InMemoryCluster cluster = isBackupDown ? WithOneBackupDown(n: 4, version) : WithRecentVotes();

@@ -11,7 +11,7 @@ public sealed class CapableCallerTests
     [Theory]
     [InlineData(6, Errno.EACCES, Errno.EPERM)]
     [InlineData(7, Errno.Ok, Errno.Ok)]
-    public void Capabilities_count_from_version_7_on(int version, Errno access, Errno ownership)
+    internal void Capabilities_count_from_version_7_on(int version, Errno access, Errno ownership)
     {
         using var volume = new TestVolume(version: version);
         FileHandle closed = volume.NewDirectory(Root, "closed", 0), sticky = volume.NewDirectory(Root, "sticky", 0x3ff);

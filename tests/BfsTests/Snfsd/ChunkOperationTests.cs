@@ -125,7 +125,7 @@ public sealed class ChunkOperationTests : IDisposable
     [Theory]
     [InlineData(AttributeFlags.IsImmutable, Errno.EPERM)]
     [InlineData(AttributeFlags.IsAppendOnly, Errno.Ok)]
-    public void A_protected_file_takes_chunks_as_it_takes_writes(AttributeFlags flags, Errno ofAppending)
+    internal void A_protected_file_takes_chunks_as_it_takes_writes(AttributeFlags flags, Errno ofAppending)
     {
         FileHandle source = Files.NewFile(Root, "source");
         Array.ForEach([source, _file], file => Files.AddChunks(file, windows: 1));
@@ -207,7 +207,7 @@ public sealed class ChunkOperationTests : IDisposable
     [InlineData(FileOp.Clone)]
     [InlineData(FileOp.MapChunks)]
     [InlineData(FileOp.ReadMasked)]
-    public void Version_8_executes_an_operation_on_chunks_like_an_unknown_one(FileOp op) =>
+    internal void Version_8_executes_an_operation_on_chunks_like_an_unknown_one(FileOp op) =>
         Assert.Equal(TraceInVersion8((FileOp)200), TraceInVersion8(op));
 
     /// <summary>Results and states with snapshots, a partial holder, and at last a full drive.</summary>

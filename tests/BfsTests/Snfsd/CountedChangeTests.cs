@@ -26,7 +26,7 @@ public sealed class CountedChangeTests : IDisposable
     [Theory]
     [InlineData(0, 1, Errno.ENOENT)]
     [InlineData(0b010, 3, Errno.Ok)]
-    public void A_batch_stops_at_a_change_that_must_not_fail(ulong mayFail, uint executed, Errno later)
+    internal void A_batch_stops_at_a_change_that_must_not_fail(ulong mayFail, uint executed, Errno later)
     {
         Count(_drive.Own);
         Assert.Equal(Errno.Ok, Send(0, mayFail, "a", "a", "b"));

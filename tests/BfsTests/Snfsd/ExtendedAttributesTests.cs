@@ -170,7 +170,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     [Theory]
     [InlineData(5, Errno.EPERM)]
     [InlineData(6, Errno.Ok)]
-    public void Whiteouts_need_no_privilege_and_other_devices_need_root(int version, Errno expected)
+    internal void Whiteouts_need_no_privilege_and_other_devices_need_root(int version, Errno expected)
     {
         _volume.SetAttr(Root, SetAttrMask.Mode, mode: 0x1ff);
         (_volume.Version, _volume.Uid) = (version, 1000);

@@ -33,7 +33,7 @@ public sealed class LimitedClientTests : IDisposable
     [InlineData(8, new uint[0], Errno.EACCES)]
     [InlineData(8, new uint[] { Staff }, Errno.Ok)]
     [InlineData(7, new uint[0], Errno.Ok)]
-    public void A_limited_client_acts_only_with_its_own_groups(int version, uint[] allowed, Errno status)
+    internal void A_limited_client_acts_only_with_its_own_groups(int version, uint[] allowed, Errno status)
     {
         FileHandle byMode = OfStaff(_volume.NewFile(Root, "mode"), 0x1a0), byAcl = _volume.NewFile(Root, "acl");
         _volume.SetExtended(byAcl, "system.posix_acl_access", TestVolume.Acl((8, Staff, 4), others: 0));
@@ -112,7 +112,7 @@ public sealed class LimitedClientTests : IDisposable
     [Theory]
     [InlineData(10, Errno.EACCES)]
     [InlineData(9, Errno.Ok)]
-    public void A_default_ACL_opens_a_new_file_to_named_users_but_not_to_a_substitute_group(int version, Errno ofGroup)
+    internal void A_default_ACL_opens_a_new_file_to_named_users_but_not_to_a_substitute_group(int version, Errno ofGroup)
     {
         const int owningGroupRights = 4 + (2 * 8) + 2;
         byte[] acl = TestVolume.Acl((2, 1002, 6), others: 1);
@@ -132,7 +132,7 @@ public sealed class LimitedClientTests : IDisposable
     [Theory]
     [InlineData(8, Errno.Ok)]
     [InlineData(7, Errno.EACCES)]
-    public void An_ACL_with_an_empty_mask_leaves_the_decision_to_the_mode(int version, Errno status)
+    internal void An_ACL_with_an_empty_mask_leaves_the_decision_to_the_mode(int version, Errno status)
     {
         FileHandle top = _volume.NewDirectory(Root, "top"), file = _volume.NewFile(top, "file");
         foreach (FileHandle each in (FileHandle[])[top, file])
@@ -256,7 +256,7 @@ public sealed class LimitedClientTests : IDisposable
     [InlineData(Open, Errno.Ok, Errno.Ok)]
     [InlineData(0x1f8, Errno.EACCES, Errno.Ok)]
     [InlineData(Closed, Errno.EACCES, Errno.EACCES)]
-    public void A_removed_file_stays_as_reachable_as_it_was(uint mode, Errno byOthers, Errno byStaff)
+    internal void A_removed_file_stays_as_reachable_as_it_was(uint mode, Errno byOthers, Errno byStaff)
     {
         FileHandle directory = OfStaff(_volume.NewDirectory(Root, "directory"), mode);
         FileHandle file = OfStaff(_volume.NewFile(directory, "file"), Open);

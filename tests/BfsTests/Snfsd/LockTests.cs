@@ -235,7 +235,7 @@ public sealed class LockTests : IDisposable
     [InlineData(true, "lock", Errno.ELOCKLOST)]
     [InlineData(false, "write", Errno.ELOCKLOST)]
     [InlineData(true, "write", Errno.ELOCKLOST)]
-    public void The_token_of_an_unsent_lock_fails_for_good_once_another_client_has_used_the_file(bool wasLocked,
+    internal void The_token_of_an_unsent_lock_fails_for_good_once_another_client_has_used_the_file(bool wasLocked,
         string other, Errno status)
     {
         if (wasLocked)

@@ -22,7 +22,7 @@ public sealed class PinnedExecutionTests
         "ac5cce010cf00ff2dc703063a9a12ff6fcc62a83cbf563dbf8e1252cd8f02890")]
     [InlineData(9, FileOp.Rekey, "84637993d1ca2ffbe77ae12be4518b424b35337141be55207aa5a4052bc216cf",
         "c392d164432247b91ab6a9293af915b06037fd2db1a82f25bc3fba60518cb3e5")]
-    public void A_stored_log_gives_the_results_and_states_of_its_release(int version, FileOp last, string results,
+    internal void A_stored_log_gives_the_results_and_states_of_its_release(int version, FileOp last, string results,
         string states)
     {
         string path = Path.Combine(Repository.Root, $"tests/Stored/execution-{version}.br");

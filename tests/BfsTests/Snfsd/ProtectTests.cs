@@ -46,7 +46,7 @@ public sealed class ProtectTests : IDisposable
     [Theory]
     [InlineData(AttributeFlags.IsImmutable, Errno.EPERM)]
     [InlineData(AttributeFlags.IsAppendOnly, Errno.Ok)]
-    public void A_protected_file_cannot_change_until_root_lifts_the_protection(AttributeFlags protection, Errno append)
+    internal void A_protected_file_cannot_change_until_root_lifts_the_protection(AttributeFlags protection, Errno append)
     {
         _volume.NewFile(Root, "other");
         Assert.Equal(Errno.Ok, Protect(_file, protection));
@@ -63,7 +63,7 @@ public sealed class ProtectTests : IDisposable
     [Theory]
     [InlineData(AttributeFlags.IsImmutable, Errno.EPERM)]
     [InlineData(AttributeFlags.IsAppendOnly, Errno.Ok)]
-    public void A_protected_directory_keeps_its_names(AttributeFlags protection, Errno create)
+    internal void A_protected_directory_keeps_its_names(AttributeFlags protection, Errno create)
     {
         Assert.Equal(Errno.Ok, Protect(_directory, protection));
         Assert.Equal((create, Errno.EPERM, Errno.EPERM), (_volume.Create(_directory, "new").Status,

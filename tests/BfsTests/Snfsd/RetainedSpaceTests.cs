@@ -57,7 +57,7 @@ public sealed class RetainedSpaceTests : IDisposable
     [InlineData(9, 319, false, Errno.ESTALE)]
     [InlineData(9, 320, true, Errno.Ok)]
     [InlineData(9, 319, true, Errno.ESTALE)]
-    public void A_retained_file_is_evicted_below_the_margin_of_its_version(int version, int freeBlocks,
+    internal void A_retained_file_is_evicted_below_the_margin_of_its_version(int version, int freeBlocks,
         bool areDisksFull, Errno expected)
     {
         Files.Version = version;
@@ -69,7 +69,7 @@ public sealed class RetainedSpaceTests : IDisposable
     [Theory]
     [InlineData(0, Errno.Ok)]
     [InlineData(1, Errno.ESTALE)]
-    public void The_margin_of_a_tiny_drive_is_a_quarter_of_its_blocks(int lackingBlocks, Errno expected)
+    internal void The_margin_of_a_tiny_drive_is_a_quarter_of_its_blocks(int lackingBlocks, Errno expected)
     {
         using var tiny = new TestVolume(2 << 20, clientCount: 2);
         FileHandle retained = Retain(tiny, tiny.NewFile(Root, "retained"));

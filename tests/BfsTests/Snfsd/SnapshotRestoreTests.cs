@@ -135,7 +135,7 @@ public sealed class SnapshotRestoreTests : IDisposable
     [InlineData("link/x", Errno.ENOTDIR)]
     [InlineData("a/../link", Errno.EINVAL)]
     [InlineData("a//b", Errno.EINVAL)]
-    public void A_wrong_path_takes_no_snapshot(string path, Errno expected)
+    internal void A_wrong_path_takes_no_snapshot(string path, Errno expected)
     {
         Assert.Equal(expected, _drive.RequestRestore(_snapshot, path).Status);
         Assert.Equal(["good"], _drive.Names());

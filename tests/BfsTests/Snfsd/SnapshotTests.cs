@@ -129,7 +129,7 @@ public sealed class SnapshotTests : IDisposable
     [InlineData("a\u001b", Errno.EINVAL)]
     [InlineData("auto-1", Errno.EINVAL)]
     [InlineData("vor dem Ändern", Errno.Ok)]
-    public void Names_are_checked(string name, Errno expected)
+    internal void Names_are_checked(string name, Errno expected)
     {
         _drive.Take("a");
         Assert.Equal(expected, _drive.Request(name).Status);

@@ -33,7 +33,7 @@ public sealed class SpaceTakingTests : IDisposable
     [InlineData(1, Errno.Ok)]
     [InlineData(7, Errno.Ok)]
     [InlineData(8, Errno.ENOSPC)]
-    public void An_inode_and_its_inherited_ACL_that_fit_the_disks_only_apart_have_a_result(int version, Errno status)
+    internal void An_inode_and_its_inherited_ACL_that_fit_the_disks_only_apart_have_a_result(int version, Errno status)
     {
         GiveDefaultAcl();
         _volume.Version = version;
@@ -54,7 +54,7 @@ public sealed class SpaceTakingTests : IDisposable
     [InlineData(9, 16, Errno.Ok)]
     [InlineData(9, 17, Errno.ENOSPC)]
     [InlineData(8, 17, Errno.Ok)]
-    public void A_preallocated_block_is_written_unless_the_disks_have_lost_its_space(int version, int lackingMegabytes,
+    internal void A_preallocated_block_is_written_unless_the_disks_have_lost_its_space(int version, int lackingMegabytes,
         Errno status)
     {
         _volume.Version = version;

@@ -42,17 +42,12 @@ internal sealed class TestInvoker(EventLoop loop, DriveClient client, int slots 
 
     public void Flush() => SendQueued();
 
-    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => Hashing;
+    protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => Hashing;
 
-    private protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
         ReadOnlySpan<Digest> blocks)
     {
         BlockCounts.Add(blocks.Length);
-        return TrySubmit(operation, kind, tag);
-    }
-
-    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
-    {
         if ((FileOp)operation[0] == Throws)
         {
             throw new InvalidOperationException();

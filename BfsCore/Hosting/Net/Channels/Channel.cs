@@ -6,7 +6,7 @@ namespace BfsCore.Hosting.Net;
 /// <param name="Sent">Packets.</param>
 /// <param name="SentAgain">The retransmissions among them.</param>
 /// <param name="RoundTripMicros">Smoothed; zero if nothing is known.</param>
-public readonly record struct LinkReport(long Sent, long SentAgain, long RoundTripMicros)
+internal readonly record struct LinkReport(long Sent, long SentAgain, long RoundTripMicros)
 {
     /// <summary>The shortest recent round trip: that of the path without queues.</summary>
     public long LeastRoundTripMicros { get; init; }

@@ -3,8 +3,7 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>What opening found on disk.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum StateFileStatus
+internal enum StateFileStatus
 {
     /// <summary>Nothing: the state is blank.</summary>
     New,
@@ -27,8 +26,7 @@ public enum StateFileStatus
 /// <param name="ComparedBytes">The length of the prefix that is verified against its digests at once.</param>
 /// <param name="ComputesDigests">Recomputes all digests, which reads the whole image.</param>
 /// <param name="OnProgress">Called periodically with the number of pages read to compute digests.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct StateFileOptions(Digest Cluster = default, long ComparedBytes = 0,
+internal readonly record struct StateFileOptions(Digest Cluster = default, long ComparedBytes = 0,
     bool ComputesDigests = false, Action<long>? OnProgress = null);
 
 /// <summary>
@@ -37,8 +35,7 @@ public readonly record struct StateFileOptions(Digest Cluster = default, long Co
 /// at any moment leaves one checkpoint or the other. A large state transfer saves partial states in the same way. Linux
 /// only.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StateFile : IDisposable
+internal sealed class StateFile : IDisposable
 {
     /// <summary>The dirty bytes at which the state should be saved, to bound memory use.</summary>
     public const long LargeBytes = 64L << 20;

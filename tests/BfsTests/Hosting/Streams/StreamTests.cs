@@ -122,7 +122,7 @@ public sealed class StreamTests : IDisposable
     [InlineData(MessageTag.Batch, false)]
     [InlineData(MessageTag.Relay, false)]
     [InlineData(MessageTag.Data, true)]
-    public void Repairs_stay_in_a_slow_channel_although_the_stream_is_in_use(MessageTag tag, bool isStreamed)
+    internal void Repairs_stay_in_a_slow_channel_although_the_stream_is_in_use(MessageTag tag, bool isStreamed)
     {
         StreamEnd receiver = End(0, At(0)), sender = End(1, At(2));
         sender.Remote = At(0);

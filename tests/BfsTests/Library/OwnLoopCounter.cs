@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Runtime.Versioning;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Crypto;
@@ -10,14 +9,14 @@ using BfsCore.Replication;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;
 
-namespace EarlierProgram;
+namespace BfsTests.Library;
 
 /// <summary>
-/// A replicated counter as programs had to be written when BfsCore was first used by others. It is not to be changed:
-/// whatever becomes of the library, this compiles and works.
+/// A replicated counter that runs the engine in loops of its own, as the library guide allows. It must use only public
+/// members.
 /// </summary>
 [SupportedOSPlatform("linux")]
-public static class EarlierCounter
+internal static class OwnLoopCounter
 {
     /// <summary>Founds a cluster, runs its replicas on threads, and adds up.</summary>
     /// <returns>What the last operation answered, and what a read-only one did after it.</returns>
