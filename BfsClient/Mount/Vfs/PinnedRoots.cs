@@ -28,6 +28,9 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     private readonly HashSet<FileHandle> _searched = [];
     private readonly HashSet<FileHandle> _impostors = [];
     private readonly HashSet<FileHandle> _reported = [];
+
+    // The pins that the store has not taken.
+    private readonly List<Pin> _unstored = [];
     private List<Pin> _pins = store.Read();
     private Latch? _settling;
 
@@ -103,6 +106,7 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         if (await FindPathAsync(cred, root) is { Failed: false } path)
         {
             _pins.RemoveAll(pin => pin.IsWithin(path.Value));
+            _unstored.RemoveAll(pin => pin.IsWithin(path.Value));
             UseStore(() => store.Read().FindAll(pin => pin.IsWithin(path.Value))
                 .ForEach(pin => store.Remove(pin.Path)));
         }
@@ -140,7 +144,7 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         {
             return status;
         }
-        UseStore(() => _pins = store.Read());
+        UseStore(() => _pins = [.. _unstored.UnionBy(store.Read(), pin => pin.Path)]);
         _paths.DoubtAll();
         _searched.Clear();
         Follow();
@@ -254,8 +258,7 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         {
             return;
         }
-        // If the store fails, this mount remembers it all the same.
-        UseStore(() =>
+        bool isStored = UseStore(() =>
         {
             // Another mount of this machine may have pinned the path.
             if (store.Find(pin.Path) is { } earlier && !(earlier.Names(mark) && earlier.IsContinuedBy(keyring.Layout)))
@@ -267,6 +270,11 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         });
         _pins.RemoveAll(other => other.Path == pin.Path);
         _pins.Add(pin);
+        _unstored.RemoveAll(other => other.Path == pin.Path);
+        if (!isStored)
+        {
+            _unstored.Add(pin);
+        }
         _paths.DoubtPath(pin.NamesBelow(_top)!);
     }
 
@@ -278,15 +286,17 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
             : string.Join('/', names.Value.Select(name => Pin.PathOf(name)).Prepend(_top)).TrimStart('/');
     }
 
-    private void UseStore(Action use)
+    private bool UseStore(Action use)
     {
         try
         {
             use();
+            return true;
         }
         catch (IOException e)
         {
             warn($"this machine cannot remember which directories are encrypted: {e.Message}");
+            return false;
         }
     }
 }

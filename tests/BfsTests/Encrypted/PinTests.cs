@@ -39,6 +39,17 @@ public sealed class PinTests
     }
 
     [Fact]
+    public void A_mount_that_cannot_store_a_pin_refuses_an_impostor_all_the_same()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.MountWithGrant(adjust: options => options with { Pins = new FullPinStore() });
+        Assert.Equal(Errno.Ok, drive.Owner.Rmdir(FileHandle.Root, "private"));
+        drive.Owner.Mkdir(FileHandle.Root, "private");
+
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(mount.HandleOf(FileHandle.Root, "private"), "secret").Error);
+    }
+
+    [Fact]
     public void A_link_or_a_moved_directory_on_the_path_is_refused_too()
     {
         using EncryptedDrive drive = new();
@@ -156,5 +167,18 @@ public sealed class PinTests
         string file = Assert.Single(Directory.GetFiles(home.Path, "*.pin", SearchOption.AllDirectories));
         File.WriteAllText(file, "22");
         Assert.Contains(file, Assert.Throws<IOException>(files.Read).Message);
+    }
+
+    private sealed class FullPinStore : IPinStore
+    {
+        public List<Pin> Read() => [];
+
+        public Pin? Find(string path) => null;
+
+        public void Write(Pin pin) => throw new IOException("No space left on device");
+
+        public void Remove(string path)
+        {
+        }
     }
 }
