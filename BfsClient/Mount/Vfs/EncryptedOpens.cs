@@ -13,6 +13,11 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
     public async ValueTask<Outcome<OpenFile>> OpenAsync(Credentials cred, FileHandle file, OpenMode mode,
         CallToken? call)
     {
+        if ((mode & (OpenMode.Write | OpenMode.ReadWrite)) != 0
+            && await pins.CheckAsync(cred, file) is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
         // An open that is to fail must not truncate.
         if ((mode & OpenMode.Truncate) != 0
             && await keys.GetAsync(cred, file, isCurrent: false, call) is { Value: { Mark.Exists: true, Keys: null } })
@@ -25,9 +30,11 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
     public ValueTask<Outcome<OpenFile>> CreateAsync(Caller caller, Credentials cred, FileHandle parent, byte[] name,
         uint mode, OpenMode openMode) => stored.UseAsync(cred, parent, name, adds: true, caller.Call, async place =>
         {
-            if (trash.CheckNew(place) is not Errno.Ok and var refusal)
+            Errno status = trash.CheckNew(place) is not Errno.Ok and var refusal ? refusal
+                : await pins.CheckNewFileAsync(cred, parent, place.Name);
+            if (status != Errno.Ok)
             {
-                return refusal;
+                return status;
             }
             CreateMutation create = new(FileOp.Create, cred, parent, place.Name, mode,
                 mayExist: (openMode & OpenMode.Exclusive) == 0)

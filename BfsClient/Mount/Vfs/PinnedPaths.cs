@@ -30,13 +30,15 @@ internal sealed class PinnedPaths
 
     /// <summary>Follows a path as far as it has plain directories. Names that are not known become doubted.</summary>
     /// <param name="isAtEnd">The result has the whole path.</param>
-    public Occupant Follow(string[] names, out bool isAtEnd)
+    /// <param name="place">The name of the result; the default for the top.</param>
+    public Occupant Follow(string[] names, out bool isAtEnd, out PinnedName place)
     {
         Occupant at = Top;
+        place = default;
         int followed = 0;
         for (; followed < names.Length && at.IsPlainDirectory; followed++)
         {
-            PinnedName place = new(at.Handle, names[followed]);
+            place = new PinnedName(at.Handle, names[followed]);
             if (!_directories.TryGetValue(at.Handle, out Dictionary<string, Occupant>? entries))
             {
                 _directories[at.Handle] = entries = [];
@@ -134,7 +136,8 @@ internal sealed class PinnedPaths
         }
     }
 
-    private PinnedName? Watched(FileHandle directory, ReadOnlySpan<byte> name) =>
+    /// <returns>Null unless the name is on a path.</returns>
+    public PinnedName? Watched(FileHandle directory, ReadOnlySpan<byte> name) =>
         _directories.TryGetValue(directory, out Dictionary<string, Occupant>? entries)
         && Pin.PathOf(name) is var text && entries.ContainsKey(text) ? new PinnedName(directory, text) : null;
 }

@@ -8,8 +8,8 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Remembers the path, identity and keys of each encrypted directory that this machine has unlocked, as ssh remembers
-/// hosts (docs/internals/encryption.md, "Pins"). A directory or symbolic link that has taken a root's place is an
-/// <em>impostor</em>, and calls on its content fail with ENOKEY.
+/// hosts (docs/internals/encryption.md, "Pins"). Whatever has taken a root's place is an <em>impostor</em>, and calls
+/// on its content fail with ENOKEY.
 /// </summary>
 /// <remarks>
 /// Invariant: every name that a front end learns passes <see cref="Notice"/>, and the front end gets it only after
@@ -27,7 +27,12 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     private readonly Dictionary<FileHandle, Pin> _located = [];
     private readonly HashSet<FileHandle> _searched = [];
     private readonly HashSet<FileHandle> _impostors = [];
-    private readonly HashSet<FileHandle> _reported = [];
+
+    // The last name of each pin's path.
+    private readonly Dictionary<PinnedName, Pin> _ends = [];
+
+    // An impostor, or the default for a vacant path.
+    private readonly HashSet<(FileHandle File, string Path)> _reported = [];
 
     // The pins that the store has not taken.
     private readonly List<Pin> _unstored = [];
@@ -83,6 +88,12 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     /// <returns>ENOKEY for an impostor.</returns>
     public ValueTask<Errno> CheckAsync(in Credentials cred, FileHandle file) =>
         Trusts(file) ? new(Errno.Ok) : CheckAgainAsync(cred, file);
+
+    /// <summary>Before a regular file is created. "cp FILE DIR" makes one if DIR has vanished.</summary>
+    /// <returns>ENOKEY if it would take the place of a root.</returns>
+    public ValueTask<Errno> CheckNewFileAsync(in Credentials cred, FileHandle directory, ReadOnlySpan<byte> name) =>
+        _paths.Watched(directory, name) is { } place && _ends.ContainsKey(place) ? CheckEndAsync(cred, place)
+            : new(Errno.Ok);
 
     /// <summary>The mount has got the keys of a live root. Pins it, unless it is an impostor.</summary>
     public ValueTask<Errno> NoteUnlockedAsync(in Credentials cred, FileHandle root, in EncryptionMark mark,
@@ -144,18 +155,35 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         {
             return status;
         }
-        UseStore(() => _pins = [.. _unstored.UnionBy(store.Read(), pin => pin.Path)]);
-        _paths.DoubtAll();
-        _searched.Clear();
-        Follow();
-        status = await SettleAsync(cred);
+        status = await ReloadAsync(cred);
         if (status != Errno.Ok || Follow().Contains(file))
         {
             return status != Errno.Ok ? status : Errno.ENOKEY;
         }
         _impostors.Remove(file);
-        _reported.Remove(file);
+        _reported.RemoveWhere(report => report.File == file);
         return await SettleAsync(cred);
+    }
+
+    private async ValueTask<Errno> CheckEndAsync(Credentials cred, PinnedName place)
+    {
+        Errno status = await ReloadAsync(cred);
+        if (status != Errno.Ok || !_ends.TryGetValue(place, out Pin? pin) || _located.ContainsValue(pin))
+        {
+            return status;
+        }
+        Report(default, pin);
+        return Errno.ENOKEY;
+    }
+
+    /// <summary>Reads the pins again, and all names on their paths.</summary>
+    private ValueTask<Errno> ReloadAsync(Credentials cred)
+    {
+        UseStore(() => _pins = [.. _unstored.UnionBy(store.Read(), pin => pin.Path)]);
+        _paths.DoubtAll();
+        _searched.Clear();
+        Follow();
+        return SettleAsync(cred);
     }
 
     private async ValueTask<Errno> StepAsync(Credentials cred)
@@ -203,6 +231,7 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     {
         IsSettled = false;
         _located.Clear();
+        _ends.Clear();
         HashSet<FileHandle> found = [];
         foreach (Pin pin in _pins)
         {
@@ -210,13 +239,18 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
             {
                 continue;
             }
-            Occupant at = _paths.Follow(names, out bool isAtEnd);
+            Occupant at = _paths.Follow(names, out bool isAtEnd, out PinnedName place);
+            if (isAtEnd)
+            {
+                _ends[place] = pin;
+            }
             if (isAtEnd && pin.Names(at.Mark)
                 && (!_unlocked.TryGetValue(at.Handle, out var known) || pin.IsContinuedBy(known.Keyring.Layout)))
             {
                 _located[at.Handle] = pin;
+                _reported.Remove((default, pin.Path));
             }
-            else if (at.Type is ModeBits.Directory or ModeBits.Symlink)
+            else if (at.Type is ModeBits.Directory or ModeBits.Symlink || (isAtEnd && at.Type == ModeBits.Regular))
             {
                 found.Add(at.Handle);
                 NoteImpostor(at.Handle, pin);
@@ -227,10 +261,17 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
 
     private void NoteImpostor(FileHandle file, Pin pin)
     {
-        _impostors.Add(file);
-        if (_reported.Add(file))
+        if (_impostors.Add(file))
         {
             events.Impostors.Post(file);
+        }
+        Report(file, pin);
+    }
+
+    private void Report(FileHandle file, Pin pin)
+    {
+        if (_reported.Add((file, pin.Path)))
+        {
             warn($"the encrypted directory {pin.PathText} was removed, moved or replaced, or has lost a key. This "
                 + "machine refuses what is there now (\"Required key not available\"). If the change is intended, "
                 + $"run: bfs encryption accept {pin.PathText}");

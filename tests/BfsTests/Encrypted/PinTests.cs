@@ -38,6 +38,32 @@ public sealed class PinTests
         mount.Save(plain, "f", "text");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_copy_to_the_path_of_a_vanished_root_does_not_become_a_plain_file(bool delegates)
+    {
+        using EncryptedDrive drive = new(delegates);
+        KeyedMount mount = drive.Owner, keyless = drive.Mount();
+        Assert.Equal(Errno.EEXIST, mount.TryCreate(FileHandle.Root, "private").Error);
+        Assert.Equal(Errno.Ok, mount.Rmdir(FileHandle.Root, "private"));
+
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(FileHandle.Root, "private").Error);
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(FileHandle.Root, "private").Error);
+        Assert.Equal(1, mount.Timed.Log.Count("bfs encryption accept /private"));
+        mount.Save(FileHandle.Root, "other", "text");
+
+        keyless.Save(FileHandle.Root, "private", "text");
+        FileHandle file = mount.HandleOf(FileHandle.Root, "private");
+        Assert.Equal(Errno.ENOKEY,
+            drive.Drive.Wait(mount.Files.OpenAsync(s_root, file, OpenMode.Write | OpenMode.Truncate)).Error);
+        Assert.Equal("text", mount.Text(FileHandle.Root, "private"));
+
+        mount.Ok(mount.Files.UnlinkAsync(s_root, FileHandle.Root, "private"u8));
+        drive.Pins.Remove("private");
+        mount.Save(FileHandle.Root, "private", "text");
+    }
+
     [Fact]
     public void A_mount_that_cannot_store_a_pin_refuses_an_impostor_all_the_same()
     {
