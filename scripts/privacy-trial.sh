@@ -121,6 +121,7 @@ refused "Operation not permitted" mv "$private/large" "$drive/"
 refused "is not the recovery key" run_bfs encryption unlock "$other/private" <<<"$wrong_key"
 refused "mistyped" run_bfs encryption unlock "$other/private" <<<"$(tr A-Z B-ZA <<<"$key")"
 refused "Required key not available" touch "$other/private/new"
+refused "nothing to accept" run_bfs encryption accept "$private"
 [ "$(run_bfs encryption list "$private")" = "$before" ] || die "a mistake has changed the grants"
 say "mistakes are refused, and change nothing"
 

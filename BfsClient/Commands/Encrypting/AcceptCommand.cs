@@ -28,6 +28,12 @@ internal static class AcceptCommand
             PinFiles store = new(cluster);
             byte[] wanted = RawPath.Encode(Subdirectories.Normalize(onDrive));
             Pin pin = store.Find(Pin.PathOf(wanted)) ?? throw NotPinned(wanted, store.Read());
+            // A running mount would go on using the directory, and not pin it again.
+            if (new DriveEncryption(cluster, ClusterFile.Read(cluster.ClusterFile)).IsInPlace(pin))
+            {
+                throw new CommandException($"the encrypted directory {pin.PathText} is in its place, so there is "
+                    + "nothing to accept");
+            }
             store.Remove(pin.Path);
             Output.Say($"this machine has forgotten the encrypted directory {pin.PathText} with the identity "
                 + $"{pin.Identity}, and accepts whatever is at that path");

@@ -1,8 +1,10 @@
+using System.Text;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
@@ -54,6 +56,43 @@ internal sealed class DriveEncryption(ClusterDirectory directory, ClusterConfig 
                 + "would publish a name in it. Confine the client to that directory; it can then mount a part with "
                 + "-o subdir="),
         };
+    }
+
+    /// <summary>Whether a mount of this machine finds a pin's directory at its path, with all its keys.</summary>
+    public bool IsInPlace(Pin pin)
+    {
+        if (RunningRelay.All(directory, members).Count == 0)
+        {
+            return false;
+        }
+        try
+        {
+            using DriveConnection drive = new(directory);
+            return RootAt(drive, pin) is { } root
+                && drive.Invoke(DriveCall.On(FileOp.GetExtended, root, [.. KeyringLayout.AttributeName])) is var reply
+                && Keyring.Parse(reply.Body) is { } keyring && pin.IsContinuedBy(keyring.Layout);
+        }
+        catch (CommandException)
+        {
+            return false;
+        }
+    }
+
+    /// <returns>Null unless the pin's path leads through plain directories to one with its identity.</returns>
+    private static FileHandle? RootAt(DriveConnection drive, Pin pin)
+    {
+        RawReply reply = drive.Invoke(DriveCall.On(FileOp.GetAttr, FileHandle.Root));
+        string[]? names = pin.NamesBelow(Pin.PathOf(RawPath.Encode(drive.Confinement)));
+        for (int depth = 0; names is not null && reply.Status == Errno.Ok; depth++)
+        {
+            FileAttributes found = reply.Reader.Attributes();
+            if (found.IsEncrypted || depth == names.Length)
+            {
+                return depth == names.Length && pin.Names(found.Encryption) ? found.Handle : null;
+            }
+            reply = drive.Invoke(DriveCall.On(FileOp.Lookup, found.Handle, Encoding.Latin1.GetBytes(names[depth])));
+        }
+        return null;
     }
 
     /// <summary>It sends no name to an encrypted directory.</summary>
