@@ -49,6 +49,7 @@ internal sealed class DriveEncryption(ClusterDirectory directory, ClusterConfig 
         }
         return Ask(drive => RootAbove(drive, subdirectory.Split('/'))) switch
         {
+            null when AskForFigures() is { Encryption.Directories: 0 } => [],
             null => ["this machine cannot see whether --subdir leads below an encrypted directory, whose names it "
                 + "would publish. Run this where the whole drive is mounted"],
             [] => [],
@@ -114,8 +115,10 @@ internal sealed class DriveEncryption(ClusterDirectory directory, ClusterConfig 
 
     /// <summary>Without a mount, figures are cheaper than a connection, and need no key.</summary>
     private bool MayHaveAny() => RunningRelay.All(directory, members).Count > 0
-        || StatusSample.AskWithFiguresAsync(members, StatusSample.Timeout).GetAwaiter().GetResult().Drive
-            is { Encryption: not { Directories: 0 } };
+        || AskForFigures() is { Encryption: not { Directories: 0 } };
+
+    private DriveState? AskForFigures() =>
+        StatusSample.AskWithFiguresAsync(members, StatusSample.Timeout).GetAwaiter().GetResult().Drive;
 
     /// <returns>Null if this machine has no client that sees the whole drive.</returns>
     private T? Ask<T>(Func<DriveConnection, T?> question) where T : class
