@@ -1,8 +1,10 @@
+using System.Text;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
@@ -47,6 +49,7 @@ internal sealed class DriveEncryption(ClusterDirectory directory, ClusterConfig 
         }
         return Ask(drive => RootAbove(drive, subdirectory.Split('/'))) switch
         {
+            null when AskForFigures() is { Encryption.Directories: 0 } => [],
             null => ["this machine cannot see whether --subdir leads below an encrypted directory, whose names it "
                 + "would publish. Run this where the whole drive is mounted"],
             [] => [],
@@ -54,6 +57,43 @@ internal sealed class DriveEncryption(ClusterDirectory directory, ClusterConfig 
                 + "would publish a name in it. Confine the client to that directory; it can then mount a part with "
                 + "-o subdir="),
         };
+    }
+
+    /// <summary>Whether a mount of this machine finds a pin's directory at its path, with all its keys.</summary>
+    public bool IsInPlace(Pin pin)
+    {
+        if (RunningRelay.All(directory, members).Count == 0)
+        {
+            return false;
+        }
+        try
+        {
+            using DriveConnection drive = new(directory);
+            return RootAt(drive, pin) is { } root
+                && drive.Invoke(DriveCall.On(FileOp.GetExtended, root, [.. KeyringLayout.AttributeName])) is var reply
+                && Keyring.Parse(reply.Body) is { } keyring && pin.IsContinuedBy(keyring.Layout);
+        }
+        catch (CommandException)
+        {
+            return false;
+        }
+    }
+
+    /// <returns>Null unless the pin's path leads through plain directories to one with its identity.</returns>
+    private static FileHandle? RootAt(DriveConnection drive, Pin pin)
+    {
+        RawReply reply = drive.Invoke(DriveCall.On(FileOp.GetAttr, FileHandle.Root));
+        string[]? names = pin.NamesBelow(Pin.PathOf(RawPath.Encode(drive.Confinement)));
+        for (int depth = 0; names is not null && reply.Status == Errno.Ok; depth++)
+        {
+            FileAttributes found = reply.Reader.Attributes();
+            if (found.IsEncrypted || depth == names.Length)
+            {
+                return depth == names.Length && pin.Names(found.Encryption) ? found.Handle : null;
+            }
+            reply = drive.Invoke(DriveCall.On(FileOp.Lookup, found.Handle, Encoding.Latin1.GetBytes(names[depth])));
+        }
+        return null;
     }
 
     /// <summary>It sends no name to an encrypted directory.</summary>
@@ -75,8 +115,10 @@ internal sealed class DriveEncryption(ClusterDirectory directory, ClusterConfig 
 
     /// <summary>Without a mount, figures are cheaper than a connection, and need no key.</summary>
     private bool MayHaveAny() => RunningRelay.All(directory, members).Count > 0
-        || StatusSample.AskWithFiguresAsync(members, StatusSample.Timeout).GetAwaiter().GetResult().Drive
-            is { Encryption: not { Directories: 0 } };
+        || AskForFigures() is { Encryption: not { Directories: 0 } };
+
+    private DriveState? AskForFigures() =>
+        StatusSample.AskWithFiguresAsync(members, StatusSample.Timeout).GetAwaiter().GetResult().Drive;
 
     /// <returns>Null if this machine has no client that sees the whole drive.</returns>
     private T? Ask<T>(Func<DriveConnection, T?> question) where T : class

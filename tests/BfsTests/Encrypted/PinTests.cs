@@ -38,6 +38,43 @@ public sealed class PinTests
         mount.Save(plain, "f", "text");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_copy_to_the_path_of_a_vanished_root_does_not_become_a_plain_file(bool delegates)
+    {
+        using EncryptedDrive drive = new(delegates);
+        KeyedMount mount = drive.Owner, keyless = drive.Mount();
+        Assert.Equal(Errno.EEXIST, mount.TryCreate(FileHandle.Root, "private").Error);
+        Assert.Equal(Errno.Ok, mount.Rmdir(FileHandle.Root, "private"));
+
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(FileHandle.Root, "private").Error);
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(FileHandle.Root, "private").Error);
+        Assert.Equal(1, mount.Timed.Log.Count("bfs encryption accept /private"));
+        mount.Save(FileHandle.Root, "other", "text");
+
+        keyless.Save(FileHandle.Root, "private", "text");
+        FileHandle file = mount.HandleOf(FileHandle.Root, "private");
+        Assert.Equal(Errno.ENOKEY,
+            drive.Drive.Wait(mount.Files.OpenAsync(s_root, file, OpenMode.Write | OpenMode.Truncate)).Error);
+        Assert.Equal("text", mount.Text(FileHandle.Root, "private"));
+
+        mount.Ok(mount.Files.UnlinkAsync(s_root, FileHandle.Root, "private"u8));
+        drive.Pins.Remove("private");
+        mount.Save(FileHandle.Root, "private", "text");
+    }
+
+    [Fact]
+    public void A_mount_that_cannot_store_a_pin_refuses_an_impostor_all_the_same()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.MountWithGrant(adjust: options => options with { Pins = new FullPinStore() });
+        Assert.Equal(Errno.Ok, drive.Owner.Rmdir(FileHandle.Root, "private"));
+        drive.Owner.Mkdir(FileHandle.Root, "private");
+
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(mount.HandleOf(FileHandle.Root, "private"), "secret").Error);
+    }
+
     [Fact]
     public void A_link_or_a_moved_directory_on_the_path_is_refused_too()
     {
@@ -156,5 +193,18 @@ public sealed class PinTests
         string file = Assert.Single(Directory.GetFiles(home.Path, "*.pin", SearchOption.AllDirectories));
         File.WriteAllText(file, "22");
         Assert.Contains(file, Assert.Throws<IOException>(files.Read).Message);
+    }
+
+    private sealed class FullPinStore : IPinStore
+    {
+        public List<Pin> Read() => [];
+
+        public Pin? Find(string path) => null;
+
+        public void Write(Pin pin) => throw new IOException("No space left on device");
+
+        public void Remove(string path)
+        {
+        }
     }
 }
