@@ -15,6 +15,9 @@ internal sealed class TreeRoot(FileHandle handle)
     /// <summary>Its change time then.</summary>
     public long CtimeNanos { get; set; }
 
+    /// <summary>Its change time when a lookup or a listing last made the mount look for a grant.</summary>
+    public long NoticedCtimeNanos { get; set; }
+
     /// <summary>When its number of keys was last confirmed.</summary>
     public long CheckedMicros { get; set; }
 

@@ -77,10 +77,11 @@ internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, Pi
 
     private void NoticeEntries(OpenFile directory)
     {
-        for (int i = 0; pins.HasAny && i < directory.Page?.Entries.Count; i++)
+        for (int i = 0; i < directory.Page?.Entries.Count; i++)
         {
             DirectoryPage.Entry entry = directory.Page.Entries[i];
             pins.Notice(directory.Handle, entry.Name, entry.Attributes);
+            keys.Notice(directory.Opener, entry.Attributes);
         }
     }
 

@@ -32,7 +32,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
             return AwaitPlainAsync(found, cred, parent, name.ToArray(), call);
         }
         Outcome<FileAttributes> cached = found.Result;
-        pins.Notice(parent, name, cached);
+        Notice(cred, parent, name, cached);
         return cached.Error == Errno.ENOKEY || !pins.IsSettled
             ? AwaitPlainAsync(new(cached), cred, parent, name.ToArray(), call) : new(marks.Present(cached));
     }
@@ -173,12 +173,22 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         return marks.Present(added);
     }
 
+    private void Notice(in Credentials cred, FileHandle parent, ReadOnlySpan<byte> name,
+        in Outcome<FileAttributes> found)
+    {
+        pins.Notice(parent, name, found);
+        if (!found.Failed)
+        {
+            keys.Notice(cred, found.Value);
+        }
+    }
+
     /// <summary>The result of a lookup, once the pins know what it has found.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<FileAttributes>> PresentAsync(Credentials cred, FileHandle parent, byte[] name,
         Outcome<FileAttributes> found)
     {
-        pins.Notice(parent, name, found);
+        Notice(cred, parent, name, found);
         Errno status = pins.IsSettled ? Errno.Ok : await pins.SettleAsync(cred);
         return status != Errno.Ok ? status : marks.Present(found);
     }

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
@@ -17,7 +18,7 @@ internal readonly record struct FileKeys(EncryptionMark Mark, EncryptedTree? Tre
 /// </summary>
 /// <param name="nowMicros">A monotonic clock.</param>
 internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader reader,
-    EncryptionMarks marks, PinnedRoots pins, Func<long> nowMicros, Action<string> warn)
+    EncryptionMarks marks, PinnedRoots pins, BackgroundWork work, Func<long> nowMicros, Action<string> warn)
 {
     /// <summary>The time to live of a root's cached number of keys, without a lease.</summary>
     public const long TtlMicros = 1_000_000;
@@ -49,6 +50,25 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         Errno status = await RefreshAsync(cred, tree, file, mark.Key, call);
         return status != Errno.Ok ? status : new FileKeys(mark, tree, tree.KeysFor(file));
     }
+
+    /// <summary>
+    /// A lookup or a listing has shown a file. If that is a locked root which has changed, the mount looks for a new
+    /// grant, so that the root is pinned before any program enters it.
+    /// </summary>
+    public void Notice(in Credentials cred, in FileAttributes stored)
+    {
+        if (own is not null && stored.Encryption.IsRoot && !stored.Handle.IsOfSnapshot()
+            && NoteRoot(stored.Handle, stored.Encryption) is { IsUnlocked: false } root
+            && root.NoticedCtimeNanos != stored.CtimeNanos)
+        {
+            root.NoticedCtimeNanos = stored.CtimeNanos;
+            work.Start(VisitAsync(cred, stored.Handle, stored.Encryption));
+        }
+    }
+
+    /// <summary>The program that enters the root gets the error again.</summary>
+    private async ValueTask VisitAsync(Credentials cred, FileHandle root, EncryptionMark mark) =>
+        _ = await GetAsync(cred, root, mark, call: null);
 
     /// <returns>Null if another directory has the same identifier: its keys must not be taken for this one's.</returns>
     private TreeRoot? NoteRoot(FileHandle root, in EncryptionMark mark)

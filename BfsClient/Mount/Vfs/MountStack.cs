@@ -74,7 +74,7 @@ internal sealed class MountStack
         PinnedRoots pins = new((_isLive ? options.Pins : null) ?? new MemoryPinStore(),
             options.Rights?.Subdirectory ?? "", DirectoryReader,
             new RootPaths(rpc, cache.Inodes, DirectoryReader, self), events, warn);
-        KeyTable keys = new(options.Key, ordered, cache, Syncer, InodeReader, marks, pins, nowMicros, warn);
+        KeyTable keys = new(options.Key, ordered, cache, Syncer, InodeReader, marks, pins, _work, nowMicros, warn);
         WriteKeys writeKeys = new(options, rpc, validity, keys, pins, mutator, self, warn);
         StoredNames storedNames = new(keys, writeKeys, pins, mutator, DirectoryReader);
         BlockReader blocks = new(cache, keys, reader);

@@ -64,6 +64,27 @@ public sealed class PinTests
         mount.Save(FileHandle.Root, "private", "text");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_running_mount_pins_a_new_grant_once_it_has_seen_the_directory_from_outside(bool lists)
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Mount(adjust: options => options with { Pins = new MemoryPinStore() });
+        mount.List(FileHandle.Root);
+        Assert.Equal(Errno.Ok, drive.Owner.Grant(drive.Top, mount.PublicKey));
+        drive.Drive.Idle(2);
+
+        Assert.True(lists ? mount.List(FileHandle.Root).Contains("private")
+            : !mount.Find(FileHandle.Root, "private").Failed);
+        drive.Drive.Idle(0.5);
+        Assert.Equal(Errno.Ok, drive.Owner.Rmdir(FileHandle.Root, "private"));
+        drive.Owner.Mkdir(FileHandle.Root, "private");
+        drive.Drive.Idle(2);
+
+        Assert.Equal(Errno.ENOKEY, mount.TryCreate(mount.HandleOf(FileHandle.Root, "private"), "secret").Error);
+    }
+
     [Fact]
     public void A_mount_that_cannot_store_a_pin_refuses_an_impostor_all_the_same()
     {
