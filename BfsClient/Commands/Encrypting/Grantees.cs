@@ -37,8 +37,8 @@ internal static class Grantees
     }
 
     /// <summary>The grants of all clients that have or had a name, or that of a number or a fingerprint.</summary>
-    /// <returns>None for a former client that has lost its grant already.</returns>
-    /// <exception cref="CommandException">It names no grant, or those of several present clients.</exception>
+    /// <returns>None for a client that has no grant.</returns>
+    /// <exception cref="CommandException">It names no client, or the grants of several present ones.</exception>
     public static Grantee[] Named(Grantee[] all, ClusterConfig members, string name, string path)
     {
         if (Array.Find(all, grantee => IsFingerprint(name, grantee.FingerprintText)) is { } byFingerprint)
@@ -54,7 +54,7 @@ internal static class Grantees
         {
             throw Refusal("more than one");
         }
-        return found.Length > 0 || Array.Exists(named, client => client.IsRevoked) ? found : throw Refusal("no");
+        return named.Length > 0 ? found : throw Refusal("no");
 
         CommandException Refusal(string howMany) => UsageError.Of($"{howMany} client \"{UserText.Of(name)}\" has a "
             + $"grant for {path}; give a fingerprint of \"bfs encryption list\"");

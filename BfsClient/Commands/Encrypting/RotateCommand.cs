@@ -54,8 +54,9 @@ internal static class RotateCommand
                 [.. parsed.GetValue(names)!.SelectMany(name => Grantees.Named(all, members, name, directory.Path))];
             if (revoked.Length == 0)
             {
-                // "bfs client revoke" has started the key, or a mount has since.
-                Output.Say($"that client has no grant for {directory.Path} any more. {RewriteAdvice(directory)}");
+                // A new key would use up a grant's room. No write uses one that a former client has.
+                Output.Say($"that client has no grant for {directory.Path}, so nothing has changed. If it may know the "
+                    + $"key all the same, run bfs encryption rotate. {RewriteAdvice(directory)}");
                 return;
             }
             StartKey(directory, all, revoked, replacesRecovery: false);
@@ -85,8 +86,11 @@ internal static class RotateCommand
         ]);
         if (result.Failed)
         {
+            // After a timeout or a signal, the replicas may have taken the keyring.
+            string advice = result.Error is Errno.EIO or Errno.EINTR ? ". Keep both recovery keys, and run this again"
+                : ". The recovery key has not changed: discard the new one";
             throw new CommandException(EncryptedDirectory.Refusal(directory.Path, result.Error).Message
-                + (replacesRecovery ? ". Keep both recovery keys, and run this again" : ""));
+                + (replacesRecovery ? advice : ""));
         }
         // For so long other mounts may still write under the old key.
         Thread.Sleep(TimeSpan.FromMicroseconds(KeyTable.TtlMicros));
