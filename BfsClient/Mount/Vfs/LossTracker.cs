@@ -48,14 +48,6 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
         }
     }
 
-    public void NoteLossOfOpenFiles()
-    {
-        foreach (OpenInode inode in open.All)
-        {
-            NoteLoss(inode.Handle);
-        }
-    }
-
     public void OnConflict(Conflict conflict)
     {
         if (conflict.Resolution == Resolution.Saved

@@ -7,7 +7,8 @@ namespace BfsClient.FileSystem;
 /// <param name="First">The first byte.</param>
 /// <param name="Last">The last byte.</param>
 /// <param name="Pid">The process that requested it.</param>
-internal readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last, uint Pid = 0)
+internal readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last,
+    uint Pid = 0)
 {
     /// <summary>Ignores the owners.</summary>
     public bool ConflictsWith(in FileLock other) =>

@@ -15,7 +15,6 @@ internal static unsafe partial class LibC
     public const int MapAnonymous = 0x20;
     public const int MapNoReserve = 0x4000;
     public const int MadvRandom = 1;
-    public const int MadvWillNeed = 3;
     public const int MadvDontNeed = 4;
     public const int MadvFree = 8;
     public const int MadvHugePage = 14;

@@ -108,9 +108,6 @@ internal sealed class ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork
     /// <summary>The counter of the last NEW-KEY that was accepted from a replica, or that this one has sent.</summary>
     internal ulong CounterOf(ReplicaId replica) => _lastCounter[replica.Value];
 
-    /// <summary>Whether this replica can authenticate messages to that one.</summary>
-    public bool CanSendTo(ReplicaId replica) => _toReplica[replica.Value] is not null;
-
     /// <summary>The session that the client's present key belongs to; zero when there is no key.</summary>
     public ulong ClientSession(int clientIndex) => _clientSession[clientIndex];
 

@@ -141,9 +141,6 @@ internal sealed class PrimaryWatch(int n)
         StartWindow(nowMicros);
     }
 
-    /// <summary>Discards the current window, which does not reflect the primary's speed.</summary>
-    public void Disregard(long nowMicros) => StartWindow(nowMicros);
-
     /// <summary>Evaluates the current window if it has ended.</summary>
     /// <param name="waiting">Whether this replica is a backup that waits for the primary.</param>
     /// <param name="othersLeft">Whether another replica has left this view, which raises the threshold.</param>

@@ -80,8 +80,9 @@ public sealed class RelayControlTests : IDisposable
     [InlineData(FileOp.Unlink)]
     [InlineData(FileOp.ReclaimOrphans)]
     [InlineData(FileOp.Return)]
-    internal async Task Operations_that_would_disturb_the_mount_are_not_forwarded(FileOp op) => Assert.Equal(Errno.EINVAL,
-        (await RawReply.InvokeAsync(invoker: null!, new Credentials(0, 0, []).Encode(op), call: null)).Status);
+    internal async Task Operations_that_would_disturb_the_mount_are_not_forwarded(FileOp op) =>
+        Assert.Equal(Errno.EINVAL,
+            (await RawReply.InvokeAsync(invoker: null!, new Credentials(0, 0, []).Encode(op), call: null)).Status);
 
     /// <summary>As when the first command is interrupted with Ctrl-C.</summary>
     [Fact]

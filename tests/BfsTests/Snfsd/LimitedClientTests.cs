@@ -112,7 +112,8 @@ public sealed class LimitedClientTests : IDisposable
     [Theory]
     [InlineData(10, Errno.EACCES)]
     [InlineData(9, Errno.Ok)]
-    internal void A_default_ACL_opens_a_new_file_to_named_users_but_not_to_a_substitute_group(int version, Errno ofGroup)
+    internal void A_default_ACL_opens_a_new_file_to_named_users_but_not_to_a_substitute_group(int version,
+        Errno ofGroup)
     {
         const int owningGroupRights = 4 + (2 * 8) + 2;
         byte[] acl = TestVolume.Acl((2, 1002, 6), others: 1);

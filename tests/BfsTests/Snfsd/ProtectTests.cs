@@ -46,7 +46,8 @@ public sealed class ProtectTests : IDisposable
     [Theory]
     [InlineData(AttributeFlags.IsImmutable, Errno.EPERM)]
     [InlineData(AttributeFlags.IsAppendOnly, Errno.Ok)]
-    internal void A_protected_file_cannot_change_until_root_lifts_the_protection(AttributeFlags protection, Errno append)
+    internal void A_protected_file_cannot_change_until_root_lifts_the_protection(AttributeFlags protection,
+        Errno append)
     {
         _volume.NewFile(Root, "other");
         Assert.Equal(Errno.Ok, Protect(_file, protection));

@@ -54,7 +54,8 @@ public sealed class SpaceTakingTests : IDisposable
     [InlineData(9, 16, Errno.Ok)]
     [InlineData(9, 17, Errno.ENOSPC)]
     [InlineData(8, 17, Errno.Ok)]
-    internal void A_preallocated_block_is_written_unless_the_disks_have_lost_its_space(int version, int lackingMegabytes,
+    internal void A_preallocated_block_is_written_unless_the_disks_have_lost_its_space(int version,
+        int lackingMegabytes,
         Errno status)
     {
         _volume.Version = version;
