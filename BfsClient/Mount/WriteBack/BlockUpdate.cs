@@ -6,13 +6,16 @@ using static BfsCore.FileProtocol.EncryptedBlocks;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>The arguments of one WriteBlocks: new blocks of an encrypted file, and the conditions for them.</summary>
+/// <summary>
+/// The arguments of one WriteBlocks: new blocks of an encrypted file, and the conditions under which the replicas
+/// accept them.
+/// </summary>
 internal sealed class BlockUpdate : IDisposable
 {
     private const int FixedBytes = 3 + (2 * sizeof(ulong)) + SetAttrMutation.ChangeBytes;
     private const int ConditionBytes = sizeof(ulong) + 16, PartBytes = sizeof(ulong) + sizeof(ushort);
 
-    /// <summary>The first conflict may only be a wrong guess.</summary>
+    /// <summary>One conflict may only mean that we guessed a block's version wrong.</summary>
     private const int ConflictsBeforeTurn = 2;
 
     private readonly List<(ulong Index, UInt128 Version)> _conditions = [];
@@ -26,10 +29,10 @@ internal sealed class BlockUpdate : IDisposable
 
     public ulong ExpectedSize { get; init; } = AnySize;
 
-    /// <summary>Not 0: the blocks have the plaintext that the file has at this change time.</summary>
+    /// <summary>If not 0, the update only re-encrypts the plaintext that the file has at this change time.</summary>
     public long UnchangedNanos { get; init; }
 
-    /// <summary>With the stored size; the default for none.</summary>
+    /// <summary>A truncation that is part of the update, with the ciphertext's size; the default for none.</summary>
     public AttributeChange Truncation { get; init; }
 
     /// <summary>
@@ -37,7 +40,7 @@ internal sealed class BlockUpdate : IDisposable
     /// </summary>
     public long CertainAtNanos { get; set; }
 
-    /// <summary>What the replicas have in place of the expected, after ECHANGED.</summary>
+    /// <summary>After ECHANGED: the size and block that the replicas have instead of the expected ones.</summary>
     public KnownBlock? Conflict { get; private set; }
 
     /// <summary>Runs of adjoining blocks, in ascending order.</summary>
@@ -59,7 +62,7 @@ internal sealed class BlockUpdate : IDisposable
         ulong offset = index * StoredBytes;
         if (Parts is [.., var last] && offset - (last.Offset + (ulong)last.Bytes) is < StoredBytes and var gap)
         {
-            // The block before may be short.
+            // The previous block may be short. Pad it with zeros.
             _data.AsSpan(DataBytes, (int)gap).Clear();
             DataBytes += (int)gap;
             Parts[^1] = (last.Offset, last.Bytes + (int)gap + storedBytes);
@@ -133,7 +136,7 @@ internal sealed class BlockUpdate : IDisposable
     }
 }
 
-/// <summary>A WriteBlocks that no write has acknowledged: a truncation, the edge of a hole, or a rewrite.</summary>
+/// <summary>A WriteBlocks that carries no buffered write: a truncation, the edge of a hole, or a rewrite.</summary>
 internal sealed class BlockMutation(OpenFile file, BlockUpdate update)
     : Mutation(FileOp.WriteBlocks, file.Opener, file.Handle)
 {

@@ -24,7 +24,7 @@ internal sealed class ChunkWriter(ChunkClient client, RpcClient rpc, Credentials
     /// <summary>The replicas end a client's oldest reservations if it has too many.</summary>
     private const int MaxKept = 2 * ChunkWire.MaxReserved;
 
-    /// <summary>A batch that lasts no longer is followed by a larger one.</summary>
+    /// <summary>If the next Reserve follows within this time, it asks for twice as many slots.</summary>
     private const long BusyMicros = 2_000_000;
 
     private readonly Queue<(ChunkReservation Reservation, long Micros)> _reserved = new();
@@ -42,7 +42,7 @@ internal sealed class ChunkWriter(ChunkClient client, RpcClient rpc, Credentials
     /// <summary>The last Reserve has succeeded, so it is worth holding data back until it fills a window.</summary>
     public bool IsExpectedToStore { get; private set; }
 
-    /// <summary>Of the last reservation; 0 before the first.</summary>
+    /// <summary>The number of data fragments in the last reservation's layout; 0 before the first.</summary>
     public int DataFragments { get; private set; }
 
     /// <inheritdoc cref="ChunkClient.UploadWindow"/>
@@ -70,7 +70,7 @@ internal sealed class ChunkWriter(ChunkClient client, RpcClient rpc, Credentials
     }
 
     /// <summary>Stores a chunk in a reserved slot, if there is one.</summary>
-    /// <returns>What attaches it at the file's start; null if the data must go to pages.</returns>
+    /// <returns>The arguments of its Attach, with offset 0; null if the data must go to pages instead.</returns>
     public async ValueTask<ChunkAttachment?> StoreAsync(int bytes, ChunkSource source)
     {
         if (!HasReservation)
@@ -83,7 +83,7 @@ internal sealed class ChunkWriter(ChunkClient client, RpcClient rpc, Credentials
         {
             return new ChunkAttachment(Offset: 0, Flags: 0, slot.Slot, slot.Nanos, bytes, chunk);
         }
-        // The reservations may have ended, and each would cost another pause.
+        // The other reservations may have ended too, and each failed upload would cost another pause.
         _reserved.Clear();
         Pause(FailureMicros);
         return null;
@@ -119,7 +119,7 @@ internal sealed class ChunkWriter(ChunkClient client, RpcClient rpc, Credentials
         {
             after(TimeSpan.FromMicroseconds(softTimeoutMicros), () =>
             {
-                // Until then another thread needs the caller's buffers.
+                // Until the data is copied, another thread needs the caller's buffers, so we cannot give up.
                 if (Volatile.Read(ref isCopied))
                 {
                     ended.Set();

@@ -5,12 +5,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Finds the mutations that a client's limits may decide (docs/internals/file-protocol.md, "Limited clients"). These
-/// are not predicted, as their result also depends on the replicas' protocol version.
+/// Finds the mutations whose result may depend on the client's limits
+/// (docs/internals/file-protocol.md, "Limited clients"). These are not predicted, as their result also depends on the
+/// replicas' protocol version.
 /// </summary>
 internal static class ClientLimits
 {
-    /// <param name="file">One that the mutation names.</param>
+    /// <param name="file">A file or directory that the mutation names.</param>
     public static bool MayDecide(ClientInfo client, Mutation mutation, in FileAttributes file)
     {
         bool isDirectory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory;

@@ -24,10 +24,13 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
 
     private const int MaxHostLength = 64;
 
-    /// <summary>A name is tried with a number behind it until it is free, so often.</summary>
+    /// <summary>If a name is taken, numbers up to this one are appended until it is free.</summary>
     private const int MaxNumber = 1000;
 
-    /// <summary>All other changes wait for a copy. These clone 64 GiB of chunks, or 256 MiB of pages.</summary>
+    /// <summary>
+    /// Bounds the Clones for one copy, because all other changes wait for it. They cover 64 GiB of chunks, or 256 MiB
+    /// of pages.
+    /// </summary>
     private const int MaxClones = 256;
 
     private readonly PathFinder _paths = new(rpc, self);
@@ -36,7 +39,10 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
     private int _bodyBytes;
 
-    /// <summary>The replicas no longer serve this mount, so no answer of this delivery says anything.</summary>
+    /// <summary>
+    /// A request has failed with EIO: the replicas no longer serve this mount, so the results of this delivery cannot
+    /// be trusted.
+    /// </summary>
     public bool HasFailed { get; private set; }
 
     private WireReader Body => new(_body.AsSpan(0, _bodyBytes));
@@ -98,8 +104,9 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
         return null;
     }
 
-    /// <summary>For people.</summary>
-    /// <param name="instead">Another place in a directory of the change's path.</param>
+    /// <summary>The change's path in plaintext, for messages.</summary>
+    /// <param name="instead">A name to show instead of the change's own: the last result of
+    /// <see cref="NextPlaceAsync"/>.</param>
     public async ValueTask<string> PathOfAsync(LateChange change, Place? instead = null)
     {
         await CompletePathAsync(change);
@@ -122,12 +129,15 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
         return "/" + string.Join('/', names);
     }
 
-    /// <summary>For people; empty if the change has no source.</summary>
+    /// <summary>The name that the change removes or moves, in plaintext for messages; empty if it has none.</summary>
     public async ValueTask<string> SourceNameOfAsync(LateChange change) => change.Source is not { } source ? ""
         : PrintableName.Of(await PlainNameAsync(change, new(source.Directory, change.Before.Mark, source.Name))
             ?? source.Name);
 
-    /// <summary>Only once, because <see cref="LateChange.Tried"/> counts its steps.</summary>
+    /// <summary>
+    /// Corrects the change's path from the replicas, but only once, because <see cref="LateChange.Tried"/> is an index
+    /// into it.
+    /// </summary>
     private async ValueTask CompletePathAsync(LateChange change)
     {
         if (!change.IsPathComplete)
@@ -160,7 +170,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
         return null;
     }
 
-    /// <summary>The time is that of the change, in UTC. No character of it is forbidden on Windows.</summary>
+    /// <summary>The suffix has the change's time in UTC, and no character that Windows forbids.</summary>
     private byte[] SuffixOf(LateChange change, int number)
     {
         DateTime time = DateTime.UnixEpoch.AddTicks(Math.Max(change.TimeNanos, change.BaseNanos) / 100);
@@ -169,7 +179,7 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
         return Encoding.ASCII.GetBytes(number == 1 ? suffix : $"{suffix}-{number}");
     }
 
-    /// <summary>Cuts a name before a character of UTF-8, not within one.</summary>
+    /// <summary>Truncates a name without splitting a UTF-8 character.</summary>
     private static byte[] Shorten(byte[] name, int maxBytes)
     {
         int length = Math.Min(name.Length, maxBytes);
@@ -200,10 +210,10 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
     }
 
     /// <summary>
-    /// Copies the bytes below the length that this mount knew. They are the present ones: the replicas keep no earlier
-    /// version.
+    /// Copies the file up to the length that this mount knew. The copy gets the file's current bytes, because the
+    /// replicas keep no earlier version.
     /// </summary>
-    /// <returns>Whether the copy has all of them.</returns>
+    /// <returns>Whether the copy has that whole length.</returns>
     private async ValueTask<bool> CopyContentAsync(LateChange change, FileHandle copy)
     {
         ulong size = change.KeptBytes;
@@ -211,7 +221,9 @@ internal sealed class ConflictFiles(IRpcInvoker rpc, Credentials self, Func<Keyr
             || (!change.Before.Mark.Exists && await CloneAsync(change, copy, size));
     }
 
-    /// <summary>Ends at a chunk, which a Read does not return.</summary>
+    /// <summary>
+    /// Copies with Read and Write. Stops at the first chunk, because a Read does not return chunk data.
+    /// </summary>
     private async ValueTask<bool> CopyPagesAsync(LateChange change, FileHandle copy, ulong size)
     {
         ulong offset = 0;

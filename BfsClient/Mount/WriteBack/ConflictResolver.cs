@@ -3,7 +3,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>What has become of a late change that the replicas refused as it was.</summary>
+/// <summary>The outcome of a late change that the replicas refused in its original form.</summary>
 internal enum Resolution
 {
     /// <summary>It went to a conflict file.</summary>
@@ -12,7 +12,7 @@ internal enum Resolution
     /// <summary>It had no data, or was for a file without a name, and was left out.</summary>
     Skipped,
 
-    /// <summary>No directory has taken it, so it is saved for the next mount.</summary>
+    /// <summary>No conflict file could be created for it, so it is saved for the next mount.</summary>
     Saved,
 }
 
@@ -64,14 +64,16 @@ internal sealed record Conflict(Resolution Resolution, FileOp Op, string Path, E
 
 /// <summary>
 /// Alters a late change that the replicas have refused, and the later ones that depend on it, so that no data is lost
-/// on either side (docs/reference/semantics.md, "Conflicts"). Each call brings the change closer to its end: it gets
-/// the next directory of its path, or becomes void.
+/// on either side (docs/reference/semantics.md, "Conflicts"). Resolving terminates, because each call either moves the
+/// change to the next directory up its path, or voids it.
 /// </summary>
 internal sealed class ConflictResolver(ConflictFiles files)
 {
     public EventQueue<Conflict> Conflicts { get; } = new();
 
-    /// <summary>The changes that no directory has taken, and those that depend on them, in order.</summary>
+    /// <summary>
+    /// The changes for which no conflict file could be created, and those that depend on them, in order.
+    /// </summary>
     public List<LateChange> Refused { get; } = [];
 
     /// <summary>A delivery begins.</summary>
@@ -84,7 +86,8 @@ internal sealed class ConflictResolver(ConflictFiles files)
         LateChange change = pending.Peek();
         if (change.Before.IsNameless)
         {
-            // A temporary file, which ends with its last descriptor. Its program is told, if it still runs.
+            // A temporary file disappears with its last descriptor, so it gets no conflict file. Its program is told of
+            // the lost write, if it still runs.
             change.IsVoid = true;
             if (change is { IsSaved: false, ChangesContent: true } && status != Errno.ESTALE)
             {
@@ -135,7 +138,10 @@ internal sealed class ConflictResolver(ConflictFiles files)
         }
     }
 
-    /// <summary>An earlier mount has executed these changes, and may not have saved the handles of new files.</summary>
+    /// <summary>
+    /// Handles changes that an earlier mount has executed. That mount may not have saved the handles of the files that
+    /// they created, which later changes need.
+    /// </summary>
     public async ValueTask NoteExecutedEarlierAsync(IReadOnlyList<LateChange> executed, Queue<LateChange> later)
     {
         HashSet<FileHandle> needed = [.. later.SelectMany(next => next.Handles)];
@@ -146,7 +152,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
             {
                 continue;
             }
-            // Only the last change is sure to have left its name alone.
+            // A lookup finds the new file only for the last change: later ones may have renamed or replaced it.
             if (change == executed[^1] && await files.LookUpAsync(change, change.Target!) is { } created)
             {
                 await NoteExecutedAsync(change, created, later);
@@ -159,8 +165,8 @@ internal sealed class ConflictResolver(ConflictFiles files)
     }
 
     /// <summary>
-    /// These changes may have executed, and another machine may have used this client's key since. So they may only add
-    /// files and names, and move or remove those that they have added.
+    /// Restricts changes that may have executed already, if another machine may have used this client's key since. They
+    /// may only add files and names, and move or remove the names that they have added.
     /// </summary>
     public static void HoldBackUncertain(IEnumerable<LateChange> changes)
     {
@@ -180,7 +186,9 @@ internal sealed class ConflictResolver(ConflictFiles files)
         }
     }
 
-    /// <summary>A rename to a new name can conflict only with its source.</summary>
+    /// <summary>
+    /// True if a rename still conflicts although its target is now a free name. Then its source has changed.
+    /// </summary>
     private static bool HasLostSource(LateChange change, Errno status) =>
         change is { Op: FileOp.Rename, FirstTarget: not null } && status is Errno.EOUTDATED;
 
@@ -196,7 +204,10 @@ internal sealed class ConflictResolver(ConflictFiles files)
         }
     }
 
-    /// <summary>Later changes expect this mount's file under a name. It has another, or none.</summary>
+    /// <summary>
+    /// Updates the later changes that expect this mount's file under <paramref name="name"/>. The file has the name
+    /// <paramref name="actual"/> instead, or none if that is null.
+    /// </summary>
     private static void Follow(IEnumerable<LateChange> later, Place name, Place? actual)
     {
         foreach (LateChange next in later.Where(next => !next.IsVoid))
@@ -217,7 +228,7 @@ internal sealed class ConflictResolver(ConflictFiles files)
                 {
                     return;
                 }
-                // The file would have moved on.
+                // A rename of the missing name is void too, so its target is missing as well.
                 name = next.Target;
             }
         }
@@ -246,7 +257,10 @@ internal sealed class ConflictResolver(ConflictFiles files)
         Conflicts.Post(conflict with { Copy = copy, CopyPath = path, IsPartial = !isWhole, IsMixed = isMixed });
     }
 
-    /// <summary>Takes the changes of a file and its new names out, and those below it if it is a directory.</summary>
+    /// <summary>
+    /// Moves to <see cref="Refused"/> the first pending change, and all that depend on its file or on the names that
+    /// they add. For a directory that includes the changes below it.
+    /// </summary>
     private async ValueTask RefuseAsync(Queue<LateChange> pending, FileHandle file, Errno status)
     {
         if (files.HasFailed)
@@ -279,7 +293,10 @@ internal sealed class ConflictResolver(ConflictFiles files)
         Conflicts.Post(conflict);
     }
 
-    /// <summary>Voids a change, and returns one that overwrites nothing that this client does meanwhile.</summary>
+    /// <summary>
+    /// Voids a change, and returns a copy for the next mount. The copy cannot overwrite what this client writes until
+    /// then.
+    /// </summary>
     private static LateChange Postpone(LateChange change)
     {
         LateChange postponed = new(change.Encode(), change.BaseNanos)
@@ -319,7 +336,10 @@ internal sealed class ConflictResolver(ConflictFiles files)
         }
     }
 
-    /// <summary>A file lacks a name or content that its program relies on, so any other may be the last copy.</summary>
+    /// <summary>
+    /// Keeps later changes from removing or replacing any file. A file lacks a name or content that its program relies
+    /// on, so any other file may be the last copy of that data.
+    /// </summary>
     private static void KeepAllFiles(IEnumerable<LateChange> later)
     {
         foreach (LateChange next in later)

@@ -9,13 +9,17 @@ namespace BfsClient.Mount.WriteBack;
 /// <summary>
 /// The right to acknowledge mutations before the replicas have them (docs/internals/client-cache.md, "Delegation"): of
 /// the whole drive, or of some inodes. It is requested when there is work, and returned when it is recalled or idle.
+/// <para>
+/// Invariant: at most one Delegate or Return is in flight. A return that begins during a request waits for its result,
+/// and every Return follows a flush of the queue.
+/// </para>
 /// </summary>
 internal sealed class Delegation
 {
     /// <summary>There is no inode 0, so that part of the state stands for the whole drive.</summary>
     private const uint Part = 0;
 
-    /// <summary>It is requested after this many mutations.</summary>
+    /// <summary>The delegation is requested after this many mutations.</summary>
     private const int MinMutations = 4;
 
     private const int WantedReserved = 2 * FileLimits.MaxReserved;
@@ -28,10 +32,10 @@ internal sealed class Delegation
 
     private const int MaxBulkBlocks = (FileLimits.MaxBulkWriteBytes / 4096) + 8;
 
-    /// <summary>A window's masks, and what maps and references take.</summary>
+    /// <summary>What a bulk write may take besides its data: a window's masks, chunk maps and references.</summary>
     private const int MaxBlocksBesideChunk = ChunkWire.UnitsPerWindow + 16;
 
-    /// <summary>What a piece adds, far from the others: pages, masks, and the indirect blocks of both.</summary>
+    /// <summary>What one isolated piece of a write may take: pages, masks, and the indirect blocks of both.</summary>
     private const int MaxBlocksPerPiece = 12;
 
     /// <summary>The most for Copy and Allocate, which carry no data.</summary>
@@ -41,10 +45,16 @@ internal sealed class Delegation
 
     private static readonly TimeSpan s_lifeInterval = TimeSpan.FromSeconds(DelegationWire.SilenceSeconds) / 5;
 
-    /// <summary>A grant may wait for a dead mount's lease on other inodes, and nobody can interrupt that.</summary>
+    /// <summary>
+    /// How long a removal waits for a grant. The grant may be delayed by a dead mount's lease on other inodes, and a
+    /// program cannot interrupt that wait.
+    /// </summary>
     private static readonly TimeSpan s_maxGrantWait = TimeSpan.FromMilliseconds(75);
 
-    /// <summary>Idle this long, a holder answers a recall with all: readers need not recall each file.</summary>
+    /// <summary>
+    /// A holder that has been idle this long answers a recall by returning everything, so that readers need not recall
+    /// each file.
+    /// </summary>
     private const long QuietMicros = 500_000;
 
     private const long RefusedMicros = 2_000_000;
@@ -69,7 +79,7 @@ internal sealed class Delegation
     private long _stamp;
     private State _state;
 
-    // Request and return exclude each other, since the replicas order concurrent operations arbitrarily.
+    // The Delegate in flight. No Return is sent meanwhile, as the replicas order concurrent operations arbitrarily.
     private (List<FileHandle> Listed, Latch Ended)? _request;
 
     // The mount is ending. A request or a return may still be in flight, in any state.
@@ -108,7 +118,7 @@ internal sealed class Delegation
     /// <summary>Posted for each grant, with whether the drive has quotas.</summary>
     public EventQueue<bool> Grants { get; } = new();
 
-    /// <summary>Posted when the queue is flushed and anything is about to be returned, which waits.</summary>
+    /// <summary>Posted after the queue is flushed and before each Return, which waits for the handler.</summary>
     public RequestQueue<Unit> Returns { get; } = new();
 
     /// <summary>Posted when the replicas had revoked the delegation before it was returned.</summary>
@@ -121,7 +131,7 @@ internal sealed class Delegation
     /// <summary>The replicas accepted fencing tokens at the last grant.</summary>
     public bool HasFencing { get; private set; }
 
-    /// <summary>Mutations of what it covers may be acknowledged before the replicas have them.</summary>
+    /// <summary>Mutations of the covered inodes may be acknowledged before the replicas have them.</summary>
     public bool IsHeld => _state == State.Held && _queue.IsOpen && _queue.BlocksAvailable > SpareBlocks
         && _lease.Holds(Part, _stamp) && !Extent.HasRecall;
 
@@ -149,11 +159,11 @@ internal sealed class Delegation
     }
 
     /// <summary>
-    /// Requests what a removal lacks, if that is part of a series. The grant takes no longer than the removal would by
-    /// itself, and serves the next ones too.
+    /// Requests the file of a removal if that is one of a series. Waiting for the grant takes no longer than sending
+    /// the removal directly, and the grant covers the next removals too.
     /// </summary>
-    /// <param name="file">What its name leads to.</param>
-    /// <returns>Set when the removal should go on; null if that is now.</returns>
+    /// <param name="file">The file that is to be removed.</param>
+    /// <returns>A latch that the removal should wait for; null if it should proceed now.</returns>
     public Latch? RequestForRemoval(RemoveMutation removal, FileHandle file)
     {
         Extent.Wanted.NoteRemoval(removal, file);
@@ -207,11 +217,16 @@ internal sealed class Delegation
     /// <summary>Whether no other mount can see or change a file now.</summary>
     public bool Holds(FileHandle file) => Extent.Covers(file) && IsHeld;
 
-    /// <summary>While it stays the same the file is held without interruption; null if it is not held.</summary>
+    /// <summary>
+    /// A number that stays the same only while the file is held without interruption; null if it is not held.
+    /// </summary>
     public long? EpochOf(FileHandle file) => Holds(file) ? _returns : null;
 
-    /// <summary>A mutation outside the queue has succeeded: a partial delegation might have saved the wait.</summary>
-    /// <param name="epoch">Of its file or directory, before it was sent.</param>
+    /// <summary>
+    /// A mutation outside the queue has succeeded. Holds a file that it created in a held directory, and records which
+    /// inodes would have saved the round trip.
+    /// </summary>
+    /// <param name="epoch">The <see cref="EpochOf"/> its file or directory before it was sent.</param>
     public void NoteDirectSuccess(Mutation mutation, long? epoch)
     {
         if (mutation.Result is { Existed: false, Created.Handle: var created } && created != default
@@ -263,7 +278,9 @@ internal sealed class Delegation
         }
     }
 
-    /// <summary>A return in progress goes on in the new state. A new one waits for the request in flight.</summary>
+    /// <summary>
+    /// Starts a return once no request is in flight. If one is in progress, only changes how much it returns.
+    /// </summary>
     private void BeginReturn(State returning)
     {
         bool wasReturning = IsReturning;
@@ -317,7 +334,8 @@ internal sealed class Delegation
         }
         else if (IsGranted)
         {
-            // It has ended, is recalled or used up, or the whole drive is to be had.
+            // The extension was refused: the delegation has ended, is recalled or used up, or the whole drive has
+            // become available.
             Return();
         }
         else
@@ -370,7 +388,7 @@ internal sealed class Delegation
         }
     }
 
-    /// <summary>An idle mount returns it, which saves other mounts the recall.</summary>
+    /// <summary>Returns the delegation once the mount is idle, which saves other mounts the recall.</summary>
     private void ReturnWhenIdle(int mutations) => _after(s_idleTime, () =>
     {
         if (IsGranted && _mutations != mutations)
@@ -383,7 +401,10 @@ internal sealed class Delegation
         }
     });
 
-    /// <summary>On a slow link one batch may take longer than the replicas wait for a silent holder.</summary>
+    /// <summary>
+    /// Sends keep-alives during a return. On a slow link, one batch may take longer than the replicas wait for a silent
+    /// holder.
+    /// </summary>
     private void ShowLifeWhileReturning(long returns) => _after(s_lifeInterval, () =>
     {
         if (IsReturning && _returns == returns)
@@ -398,7 +419,9 @@ internal sealed class Delegation
         ShowLifeWhileReturning(returns);
     }
 
-    /// <summary>If all is to be returned by the time that the recalled inodes are, a second Return follows.</summary>
+    /// <summary>
+    /// Flushes the queue and sends a Return. If a partial return becomes a full one meanwhile, sends a second.
+    /// </summary>
     private async ValueTask ReturnAsync()
     {
         ShowLifeWhileReturning(_returns);

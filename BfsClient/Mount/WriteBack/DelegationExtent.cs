@@ -10,7 +10,8 @@ internal sealed class DelegationExtent
     private readonly ICacheLease _lease;
     private readonly HeldInodes _held;
 
-    // Of a partial delegation: the lease part that signals a recall, and since when none has been signalled.
+    // Of a partial delegation: the lease part that breaks on a recall, and a stamp from before the first grant or the
+    // last return. A break after that stamp is a new recall.
     private uint? _recallPart;
     private long _recallStamp;
 
@@ -23,7 +24,7 @@ internal sealed class DelegationExtent
 
     public WantedInodes Wanted { get; }
 
-    /// <summary>Also after the delegation has ended, until the next begins.</summary>
+    /// <summary>Keeps its value after the delegation has ended, until the next begins.</summary>
     public bool IsPartial => _recallPart is not null;
 
     /// <summary>Other mounts may be waiting for some of its inodes.</summary>

@@ -5,7 +5,7 @@ namespace BfsClient.Mount.WriteBack;
 
 /// <summary>The result of a Delegate.</summary>
 /// <param name="TimeNanos">A change time that no inode exceeds.</param>
-/// <param name="Flags">Those that share a field with the free blocks.</param>
+/// <param name="Flags">The flag bits, which the reply packs into the field of the free blocks.</param>
 /// <param name="RecallPart">The lease part that signals recalls of a partial delegation; else null.</param>
 /// <param name="Granted">Of a partial delegation: not 0 for each listed inode that it now holds.</param>
 internal sealed record DelegationGrant(long TimeNanos, ulong Blocks, ulong Flags, long ShiftNanos, uint? RecallPart,

@@ -5,8 +5,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// The mutations in flight outside the queue. The replicas order them arbitrarily among queued ones, so nothing that
-/// they may change can be predicted meanwhile.
+/// The mutations in flight that <see cref="Mutator"/> sends directly. They may bypass the queue, and the replicas then
+/// order them arbitrarily among queued ones. So nothing that they may change can be predicted meanwhile.
 /// </summary>
 internal sealed class DirectMutations(InodeTable inodes)
 {
@@ -17,15 +17,17 @@ internal sealed class DirectMutations(InodeTable inodes)
     public int Count { get; private set; }
 
     /// <summary>
-    /// Whether any prediction is possible. The times of the whole drive's holder must follow all earlier changes,
-    /// those of a partial holder only the inode's own.
+    /// Whether any prediction is possible. Under a delegation of the whole drive, a predicted change time must exceed
+    /// those of all earlier changes. Under a partial one, it must only exceed the inode's own.
     /// </summary>
     public bool AllowPrediction(bool isPartial) => (isPartial ? _unbounded : Count) == 0;
 
     public bool MayChange(FileHandle file) =>
         Count > 0 && (inodes.Find(file) is { MutationsInFlight: > 0 } || _named.Contains(file));
 
-    /// <summary>Must precede <see cref="CacheUpdater.Begin"/>, after which its dentries are not served.</summary>
+    /// <summary>
+    /// Must precede <see cref="CacheUpdater.Begin"/>, after which the cache no longer resolves the mutation's names.
+    /// </summary>
     public Reach Begin(Mutation mutation)
     {
         (FileHandle first, FileHandle second) = (default, default);
@@ -64,6 +66,6 @@ internal sealed class DirectMutations(InodeTable inodes)
     }
 
     /// <summary>What a mutation may change besides the inodes whose handles it has.</summary>
-    /// <param name="IsBounded">Only these two, each of which may be zero.</param>
+    /// <param name="IsBounded">True if it changes no other inodes than these two, each of which may be zero.</param>
     internal readonly record struct Reach(bool IsBounded, FileHandle First, FileHandle Second);
 }

@@ -26,7 +26,10 @@ internal sealed class DurableInvoker(IRpcInvoker inner, KeptChanges kept) : IRpc
             : InvokeAfterKeptAsync(operation, readOnly, body, call, delivery);
     }
 
-    /// <summary>No program is told of these. A chunk whose reservation was undone is written to pages.</summary>
+    /// <summary>
+    /// These need not be durable, because no program relies on their effect. If a reservation is undone, the chunk's
+    /// data goes to pages.
+    /// </summary>
     private static bool MayBeUndone(FileOp op) => op is FileOp.Statfs or FileOp.Reserve;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

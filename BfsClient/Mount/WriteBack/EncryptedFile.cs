@@ -18,7 +18,7 @@ internal readonly record struct StoredBlock(byte[] Bytes, UInt128 Version)
 internal sealed record KnownBlock(ulong SizeBytes, long CtimeNanos, ulong Index, StoredBlock? Block);
 
 /// <summary>The keys of an open encrypted file.</summary>
-/// <param name="keys">Those at its first open, which a revocation does not take from it.</param>
+/// <param name="keys">The keys at its first open. The file keeps them if this client's grant is revoked.</param>
 internal sealed class EncryptedFile(FileHandle handle, ulong salt, EncryptedTree tree, KeyChain keys, IEntropy entropy)
     : IDisposable
 {
@@ -28,7 +28,7 @@ internal sealed class EncryptedFile(FileHandle handle, ulong salt, EncryptedTree
 
     public KeyChain Keys => keys = tree.KeysFor(handle) ?? keys;
 
-    /// <summary>The last block that a WriteBlocks has written or met, which an appender needs next.</summary>
+    /// <summary>The last block that a WriteBlocks has written or conflicted with. The next append needs it.</summary>
     public KnownBlock? Known { get; set; }
 
     /// <inheritdoc cref="FileCipher.Encrypt"/>

@@ -4,8 +4,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// The inodes of this mount's partial delegation. It may omit some that the replicas count, as after an eviction, but
-/// never has one that they do not.
+/// The inodes of this mount's partial delegation. Invariant: it is a subset of what the replicas have granted. An
+/// eviction from the cache may drop some.
 /// </summary>
 internal sealed class HeldInodes(InodeTable inodes)
 {

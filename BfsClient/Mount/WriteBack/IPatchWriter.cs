@@ -2,9 +2,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>Writes parts of encrypted blocks, for which it must read the rest.</summary>
+/// <summary>Writes patches: parts of encrypted blocks, which need a read-modify-write of the whole block.</summary>
 internal interface IPatchWriter
 {
-    /// <param name="write">Its bundle has patches. It is not sent itself, but learns whether they are durable.</param>
+    /// <param name="write">A mutation whose bundle has patches. It is not sent itself, but its IsDurable is set to
+    /// whether they are durable.</param>
     ValueTask<Errno> SendAsync(OpenInode inode, WriteMutation write);
 }

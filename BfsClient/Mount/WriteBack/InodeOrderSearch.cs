@@ -5,17 +5,18 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Finds the files that a program will remove next from a large directory, if it goes by inode number: rm and find sort
-/// each batch of listed names so. A request in listing order would serve few of the next removals, and would change a
-/// page of the replicas' inode table for each file.
+/// Finds the files that a program will remove next from a large directory, if it removes them in inode order, as rm and
+/// find do within each batch of listed names. Requesting them in listing order would cover few of the next removals,
+/// and would change a page of the replicas' inode table for each file.
 /// </summary>
 internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
 {
-    /// <summary>Fewer removals may ascend by chance.</summary>
+    /// <summary>A shorter run of removals may be in inode order by chance.</summary>
     private const int MinAscending = 6;
 
     /// <summary>
-    /// With fewer files left in the range of the removed names, those ascend too, as in a copy from a drive.
+    /// If fewer files are left in the range of the removed names, the program also follows the listing order, as in a
+    /// tree that was copied from a drive.
     /// </summary>
     private const int MinLeft = 64;
 
@@ -39,7 +40,7 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
     /// <summary>The next search begins at this name.</summary>
     public void MoveTo(FileHandle directory, ulong key) => (_directory, _key) = (directory, key);
 
-    /// <summary>Of the next files that one request can list, adds those that are not held.</summary>
+    /// <summary>Takes as many of the next files as one request can list, and adds those that are not held.</summary>
     /// <returns>False if there are none, or if the program follows another order.</returns>
     public bool TryAddTo(List<FileHandle> wanted)
     {
@@ -65,7 +66,10 @@ internal sealed class InodeOrderSearch(InodeTable inodes, HeldInodes held)
         return wanted.Count > before;
     }
 
-    /// <summary>A batch is a range of the listing, which the keys of its first removals soon span.</summary>
+    /// <summary>
+    /// Finds the next inodes in the program's current batch. A batch is a range of the listing, and the keys of the
+    /// removals so far approximate that range.
+    /// </summary>
     private void FindLowest(DentryCache dentries, RemovalRun run, int count)
     {
         foreach (DentryCache.Entry entry in dentries.From(run.LowestKey))

@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>What this mount knew, just before a change, of the file or directory that the change names first.</summary>
+/// <summary>The cached state, just before a change, of the first file or directory that the change names.</summary>
 /// <param name="IsNameless">This mount had removed it, and it was still open.</param>
 internal readonly record struct FileBefore(ulong SizeBytes, EncryptionMark Mark, bool IsNameless)
 {
@@ -19,8 +19,9 @@ internal readonly record struct EncodedChange(long TimeNanos, FileHandle Created
     FileBefore Before);
 
 /// <summary>
-/// The changes that the replicas have executed, and that a power failure could still undo. They are the last ones that
-/// the replicas have counted for this client, without a gap.
+/// The changes that the replicas have executed, and that a power failure could still undo. Invariant: they are this
+/// client's last executed changes, numbered consecutively from <see cref="First"/> up to, but excluding,
+/// <see cref="Executed"/>.
 /// </summary>
 internal sealed class KeptChanges
 {
@@ -65,7 +66,7 @@ internal sealed class KeptChanges
         Syncs.Post(default);
     }
 
-    /// <summary>The replicas have counted so many changes, and all of them are durable.</summary>
+    /// <summary>Restarts from the replicas' count, when all changes that it includes are durable.</summary>
     public void Reset(uint count)
     {
         _changes.Clear();

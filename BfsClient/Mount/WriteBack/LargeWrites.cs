@@ -5,11 +5,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Sends the runs that no ordinary operation can carry, as chunks or as bulk Writes. Only a few of each kind are in
-/// flight, so files take turns. One more bulk request than the client takes would block all operations behind it.
+/// Sends runs of adjoining writes that are too long for an ordinary operation, as chunks or as bulk Writes. Only a few
+/// of each kind are in flight, so files take turns. A bulk request beyond the client's limit would block all operations
+/// behind it.
 /// </summary>
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
-/// <param name="carriesBulk">Asked before each operation, so queued data never depends on an earlier answer.</param>
+/// <param name="carriesBulk">Whether bulk requests are available. It is asked before each operation, because the answer
+/// may change while data is queued.</param>
 /// <param name="chunks">Null if the mount stores none.</param>
 internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, ChunkWriter? chunks)
 {
@@ -23,8 +25,8 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
     public bool ExpectsChunks => chunks is { IsExpectedToStore: true };
 
     /// <summary>
-    /// Whether a file's writer waits for its backlog. A locked file never waits for other files' large writes: a return
-    /// of the delegation has the kernel write its dirty pages.
+    /// Whether a file's writer must wait for its backlog to drain. The writer of a locked file never waits for other
+    /// files' large writes, because a return of the delegation waits for the kernel to write that file's dirty pages.
     /// </summary>
     public static bool MustStall(OpenInode inode) =>
         (inode.Locked is null || inode.Writes.HasBulkInFlight) && inode.Writes.IsBacklogged;
@@ -47,7 +49,10 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
             : new ChunkPolicy(mayStart, chunks.IsExpectedToStore, inode.Cached.Last.SizeBytes);
     }
 
-    /// <summary>A slow writer's data never gathers by itself, so only its length shows that slots are needed.</summary>
+    /// <summary>
+    /// Reserves slots once a file has a long sequential run. A slow writer never has enough data queued to trigger a
+    /// reservation otherwise.
+    /// </summary>
     public void NoteWrite(OpenInode inode)
     {
         if (inode.Writes.IsLongSequence)
@@ -85,8 +90,9 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
         write.Bundle.IsChunk ? SendChunkAsync(inode, turn, write.Bundle, hasRoom) : SendBulkAsync(inode, turn, write);
 
     /// <summary>
-    /// A return of the delegation flushes locked files, and the large writes of other files may wait for a mount that
-    /// is dead, or waits for that return.
+    /// Whether a locked file that is being flushed must use ordinary Writes instead of waiting for its turn. A return
+    /// of the delegation flushes locked files, and other files' large writes may be blocked by a mount that is dead or
+    /// waits for that return.
     /// </summary>
     private static bool MustPass(OpenInode inode, bool mayStart) =>
         !mayStart && inode is { Locked: not null, Writes: { IsAwaited: true, HasBulkInFlight: false } };
@@ -119,7 +125,9 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
         return error;
     }
 
-    /// <summary>A Write fails as a whole, so near a limit its pieces are sent again, each by itself.</summary>
+    /// <summary>
+    /// A bulk Write fails as a whole, so after ENOSPC or EDQUOT its pieces are sent again separately.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Errno> SendBulkAsync(OpenInode inode, WriteOrder.Turn turn, WriteMutation write)
     {
@@ -133,7 +141,10 @@ internal sealed class LargeWrites(LockLeases leases, Func<bool> carriesBulk, Chu
         return error;
     }
 
-    /// <summary>One run at a time, whose pieces are in flight together and have an order of their own.</summary>
+    /// <summary>
+    /// Sends a run as ordinary Writes, once the operations that it follows have ended. Its pieces are in flight
+    /// together, under their own <see cref="WriteOrder"/>.
+    /// </summary>
     private async ValueTask<Errno> SendPiecesAsync(OpenInode inode, WriteOrder.Turn turn, WriteBundle bundle)
     {
         Errno error = await inode.Writes.Order!.WaitAsync(turn, WriteOrder.Need.Done);

@@ -15,15 +15,15 @@ internal sealed record Place(FileHandle Directory, byte[] Name)
 }
 
 /// <summary>
-/// An acknowledged change that is delivered late. It is decoded so far that it can be turned to another file or name.
-/// On the wire an operation has its file, its source and its target in this order, as far as it has them.
+/// An acknowledged change that is delivered late. It is decoded just enough to redirect it to another file or name. On
+/// the wire, an operation has its file, its source and its target in this order; each is optional.
 /// </summary>
 internal sealed class LateChange
 {
-    /// <summary>Where the count of conditions is in the arguments of a WriteBlocks.</summary>
+    /// <summary>The offset of the number of conditions in the arguments of a WriteBlocks.</summary>
     private const int ConditionsAt = 1 + (2 * sizeof(ulong)) + SetAttrMutation.ChangeBytes;
 
-    /// <summary>Of a mode: what it allows the group and others.</summary>
+    /// <summary>The permission bits of the group and of others.</summary>
     private const uint SharedBits = 0x3F;
 
     private LockFence _fence;
@@ -78,13 +78,15 @@ internal sealed class LateChange
     /// <summary>The name that it adds.</summary>
     public Place? Target { get; set; }
 
-    /// <summary>Its first target, once a conflict has given it another.</summary>
+    /// <summary>Its original target, if a conflict has given it another.</summary>
     public Place? FirstTarget { get; set; }
 
-    /// <summary>The path of its target, else of its source or file: the last name first.</summary>
+    /// <summary>
+    /// The path of its target, or else of its source or file, in reverse order: the last component comes first.
+    /// </summary>
     public PathStep[] Path { get; set; } = [];
 
-    /// <summary>That path is as the replicas have it, and no longer as the cache had it.</summary>
+    /// <summary><see cref="Path"/> has been corrected from the replicas; at first it comes from the cache.</summary>
     public bool IsPathComplete { get; set; }
 
     /// <summary>How many directories of that path were tried for a conflict file.</summary>
@@ -97,15 +99,15 @@ internal sealed class LateChange
     public bool IsSaved { get; private set; }
 
     /// <summary>
-    /// It counts as a conflict without being sent. It could destroy the last copy of a file, or what this client has
-    /// changed since, which the replicas do not take for a conflict.
+    /// It is treated as a conflict without being sent. It could destroy the last copy of a file, or a later change by
+    /// this client, which the replicas would not detect as a conflict.
     /// </summary>
     public bool IsHeldBack { get; set; }
 
-    /// <summary>If its file is a conflict file: the one that it was for.</summary>
+    /// <summary>If it was redirected to a conflict file: the file that it was originally for.</summary>
     public FileHandle? Original { get; set; }
 
-    /// <summary>Of a void change: its caller, who still waits.</summary>
+    /// <summary>Receives the result for a caller that still waits. Only void changes have one.</summary>
     public AwaitedMutation? Awaited { get; init; }
 
     public bool IsCreation => Op is FileOp.Create or FileOp.Mkdir or FileOp.Mknod or FileOp.Symlink;
@@ -153,7 +155,10 @@ internal sealed class LateChange
         return new EncodedChange(TimeNanos, Created, operation.AsMemory(0, writer.Length), Before);
     }
 
-    /// <summary>Its mount has ended, so it holds no lock, and has no file open that a removal must retain.</summary>
+    /// <summary>
+    /// Marks it as left by an earlier mount, whose locks and open files are gone: drops its fencing token, and the list
+    /// of open files that a removal must retain.
+    /// </summary>
     public void MarkSaved()
     {
         IsSaved = true;
@@ -164,8 +169,11 @@ internal sealed class LateChange
         }
     }
 
-    /// <summary>Makes it name another file or directory in place of one. No other client knows that one.</summary>
-    /// <returns>Whether that is now its <see cref="File"/>.</returns>
+    /// <summary>
+    /// Replaces one handle by another wherever the change names it. No other client knows the new file, so the change
+    /// drops its preconditions on that file.
+    /// </summary>
+    /// <returns>Whether its <see cref="File"/> was replaced.</returns>
     public bool Redirect(FileHandle from, FileHandle to)
     {
         if (Source?.Directory == from)

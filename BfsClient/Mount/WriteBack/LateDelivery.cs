@@ -32,22 +32,22 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
     private uint? _first;
     private bool _hasLoaded;
 
-    // So many of the last pending changes were never sent with their present numbers.
+    // How many changes at the end of _pending were never sent under their current numbers.
     private int _unsent;
 
     // The store has changes that are pending, or may have executed since.
     private bool _hasSavedPending;
 
-    /// <summary>Posted when a power failure has undone so many changes, which are now sent again.</summary>
+    /// <summary>Posts how many changes a power failure has undone; they are now sent again.</summary>
     public EventQueue<int> Replays { get; } = new();
 
-    /// <summary>Posted when so many changes of an earlier mount have been delivered.</summary>
+    /// <summary>Posts how many changes of an earlier mount have been delivered.</summary>
     public EventQueue<int> Resumptions { get; } = new();
 
     /// <summary>Posted when the store has failed, so that changes are only in memory.</summary>
     public EventQueue<IOException> StoreFailures { get; } = new();
 
-    /// <summary>A delivery has ended early.</summary>
+    /// <summary>Changes are left from a delivery that failed.</summary>
     public bool HasPending => _pending.Count > 0;
 
     /// <summary>Delivers what earlier mounts of this client have saved, or what an earlier call has left.</summary>
@@ -124,7 +124,7 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
         })];
     }
 
-    /// <param name="executed">How many of the pending changes the replicas have confirmed once.</param>
+    /// <param name="executed">How many of the pending changes the replicas had confirmed before.</param>
     private async ValueTask<uint?> DeliverPendingAsync(int executed = 0)
     {
         conflicts.Begin();
@@ -140,7 +140,7 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
             status = await DeliverNextAsync();
             if (conflicts.Refused.Count > refused)
             {
-                // Before a later change removes their original.
+                // Save the refused changes before a later change removes the file that they were copied from.
                 SaveOrReport();
             }
         }
@@ -198,8 +198,8 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
     }
 
     /// <summary>
-    /// Moves the count to numbers that no other mount has used, so that one with the same key on another machine does
-    /// not take this mount's changes for its own.
+    /// Has the replicas move their count to numbers that no mount has used. Otherwise a mount with the same key on
+    /// another machine could mistake this mount's changes for its own.
     /// </summary>
     private async ValueTask<Errno> RenumberAsync()
     {
@@ -218,7 +218,7 @@ internal sealed class LateDelivery(IRpcInvoker rpc, Credentials self, Func<PathS
         (_first, _unsent) = (count, 0);
         if (_hasSavedPending)
         {
-            // Before they execute under their new numbers.
+            // Save the new numbers before any change executes under them.
             SaveOrReport();
         }
     }

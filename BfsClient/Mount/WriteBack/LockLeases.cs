@@ -10,18 +10,19 @@ namespace BfsClient.Mount.WriteBack;
 /// their loss, and fences mutations of locked files (docs/internals/client-cache.md, "Locks").
 /// </summary>
 /// <param name="delegation">Null if the mount never requests it.</param>
-/// <param name="standIn">Says in its place whether this mount holds the whole drive; usually null.</param>
+/// <param name="standIn">Overrides the delegation in saying whether this mount holds the whole drive; usually
+/// null.</param>
 internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator, Delegation? delegation,
     Func<bool>? standIn, Func<long> nowMicros)
 {
-    /// <summary>Two intervals of renewal. The replicas keep a lock for three.</summary>
+    /// <summary>Two renewal intervals. The replicas keep a lock for three.</summary>
     private const long ValidMicros = 20_000_000;
 
     private readonly LockBudget _budget = new();
     private uint _serial;
     private long _returns;
 
-    // According to the last grant of locks, or of the delegation.
+    // Whether the replicas accept fencing tokens, according to the last grant of locks or of the delegation.
     private bool _replicasFence;
 
     /// <summary>Posts each file whose locks were lost to another mount.</summary>
@@ -35,7 +36,9 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
 
     public bool Covers(FileHandle file) => delegation?.Extent.Covers(file) ?? true;
 
-    /// <summary>While it stays the same no other mount has used the file; null if that is not held.</summary>
+    /// <summary>
+    /// A number that stays the same only while no other mount can use the file; null if the file is not held.
+    /// </summary>
     public long? DelegationEpoch(FileHandle file) => Holds(file) ? _returns : null;
 
     /// <summary>Whether a file's locks can change without the replicas. In a snapshot they protect nothing.</summary>
@@ -46,7 +49,10 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     public bool MayHaveExpired(OpenInode inode) =>
         inode.Locked is { Serial: not 0 } locked && nowMicros() - locked.SentMicros > ValidMicros;
 
-    /// <summary>Released locks are renewed too while writes under them, or their release, wait to be sent.</summary>
+    /// <summary>
+    /// Whether a file's locks must be renewed. Released locks are renewed too, until their release and the writes made
+    /// under them have been sent.
+    /// </summary>
     public bool NeedsRenewal(OpenInode inode) => inode.Locked switch
     {
         { Locks.Held.Count: > 0 } => true,
@@ -114,8 +120,8 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     }
 
     /// <summary>
-    /// Renews the locks that the replicas have. A change of them may wait for the queue for longer than they last, so
-    /// the renewal overtakes both.
+    /// Renews the locks that the replicas have. The renewal overtakes the queue and any pending change of the locks,
+    /// because those may take longer than the locks last.
     /// </summary>
     /// <returns>False if the replicas may lack the current locks; see <see cref="ResendAsync"/>.</returns>
     public async ValueTask<bool> TryRenewAsync(OpenInode inode)
@@ -152,7 +158,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         LockedFile locked = inode.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = locked.IsLost ? Errno.ELOCKLOST : Errno.Ok;
-        // An inode that has left the table has nothing to send: the file's locks may belong to its successor.
+        // An inode that has left the table must send nothing: a newer OpenInode may hold the file's locks by now.
         if (!locked.IsLost && (locked.IsUnsent || locked.Locks.Held.Count > 0))
         {
             status = await ConfirmAsync(inode, locked.Fence);
@@ -216,7 +222,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             {
                 return failure;
             }
-            // The reply may be older than the delegation: then others may have locked the file between the two.
+            // If the delegation began during the request, others may have locked the file after the reply.
             long? epoch = DelegationEpoch(inode.Handle);
             LockReply reply = await SendAsync(inode, next, locked.Fence, isNew: true);
             if (reply.Status == Errno.Ok)
@@ -262,7 +268,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         Losses.Post(inode);
     }
 
-    /// <summary>The replicas may still have an earlier set of locks that were lost.</summary>
+    /// <summary>Removes any earlier set of the lost locks that the replicas may still have.</summary>
     private async ValueTask<Errno> ClearAsync(OpenInode inode) =>
         (await SendAsync(inode, ProgramLocks.None, fence: default, isNew: false)).Status;
 
@@ -298,7 +304,8 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         }
     }
 
-    /// <param name="isNew">The set adds to what the replicas have, so earlier sets must not pass for it.</param>
+    /// <param name="isNew">The set adds locks. It gets a new serial number, so that earlier sets are not mistaken for
+    /// it.</param>
     private async ValueTask<LockReply> TransmitAsync(OpenInode inode, ProgramLocks locks, LockFence fence, bool isNew)
     {
         LockedFile locked = inode.Locked!;
@@ -323,7 +330,8 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         // A renewal says nothing about unsent locks, which depend on the earlier change time.
         if (isNew || !locked.IsUnsent)
         {
-            // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
+            // Replicas that do not fence have not recorded the lock. If we kept the old time, they would later mistake
+            // earlier changes for a sign that the lock was lost.
             locked.CtimeNanos = reply.CtimeNanos ?? 0;
         }
         return reply;

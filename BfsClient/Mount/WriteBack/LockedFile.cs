@@ -3,12 +3,17 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>The locks on a file that is open here, and the calls that wait for them.</summary>
+/// <summary>
+/// The locks on a file that is open here, and the calls that wait for them. The mutexes are taken in the order
+/// <see cref="Requests"/>, <see cref="Exchange"/>, <see cref="InFlight"/>.
+/// </summary>
 internal sealed class LockedFile
 {
     private readonly List<Latch> _waiters = [];
 
-    /// <summary>Open files whose locks end with them, and of which a descriptor was closed, perhaps the last.</summary>
+    /// <summary>
+    /// Open files that own locks and have had a descriptor closed. If that was the last, their release is on its way.
+    /// </summary>
     private readonly HashSet<OpenFile> _closed = [];
 
     /// <summary>Orders the requests of programs. Its holder may wait for the file's writes.</summary>
@@ -40,7 +45,7 @@ internal sealed class LockedFile
     /// <summary>The set that renewals send: the last one that was sent, unless its additions were refused.</summary>
     public ProgramLocks Sent { get; set; } = ProgramLocks.None;
 
-    /// <summary>When the last request for them that succeeded was sent.</summary>
+    /// <summary>When the last successful SetLocks was sent.</summary>
     public long SentMicros { get; set; }
 
     /// <summary>Its share of the <see cref="LockBudget"/>.</summary>
@@ -84,8 +89,8 @@ internal sealed class LockedFile
         IsLost && file.HasLocks && Locks.Held.Any(held => file.LockOwners.Contains(held.Owner));
 
     /// <summary>
-    /// The owner's locks end with this open file, and with no earlier one: the kernel reuses an owner's number before
-    /// it has sent the release.
+    /// Ties an owner's locks to this open file, and detaches the owner from closed ones: the kernel may reuse an
+    /// owner's number before it has sent the release of the old file.
     /// </summary>
     public void NoteOwner(OpenFile file, ulong owner)
     {
@@ -97,8 +102,8 @@ internal sealed class LockedFile
     }
 
     /// <summary>
-    /// A process closes a descriptor, which ends its locks. What it locks later outlasts this open file, which a child
-    /// or a mapping may hold for long.
+    /// A process closes a descriptor, which ends its locks. Detaches the process from this open file, so that its later
+    /// locks survive the file's release, which a child or a mapping may delay for long.
     /// </summary>
     public void NoteClosing(OpenFile file, ulong process)
     {
@@ -120,7 +125,7 @@ internal sealed class LockedFile
     public void NoteRelease(OpenFile file) => _closed.Remove(file);
 
     /// <summary>
-    /// Whether another open file may have ended with its locks, and the kernel's release has not arrived yet.
+    /// Whether another open file that owns locks may be fully closed, with its release still to come from the kernel.
     /// </summary>
     public bool MayBeReleasedBeside(OpenFile file) => _closed.Count > (_closed.Contains(file) ? 1 : 0);
 

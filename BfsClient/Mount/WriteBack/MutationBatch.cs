@@ -55,7 +55,7 @@ internal sealed class MutationBatch(Credentials self)
     /// <summary>Null while it is queued or in flight.</summary>
     public InvokeResult? Result { get; set; }
 
-    /// <summary>How often it was out of turn.</summary>
+    /// <summary>How often the replicas have refused it with EOUTOFTURN.</summary>
     public int Retries { get; set; }
 
     /// <summary>It was last sent while an earlier batch was unsettled.</summary>

@@ -153,7 +153,7 @@ internal sealed class MutationQueue
         }
         if (_isCoalescing && _last is { IsDurable: true, IsOverdue: false, HandOffs: < MaxHandOffs })
         {
-            // Concurrent syncs that do not fit in one batch can still share one disk write.
+            // Move the waiting syncs to the new batch, so that both batches share one disk write.
             batch.TakeOverWaiters(_last);
         }
         _batches.Enqueue(batch);
@@ -179,8 +179,8 @@ internal sealed class MutationQueue
     }
 
     /// <summary>
-    /// The delegation was held at this time on the agreed clock. Others' earlier changes to the inodes that it covered
-    /// then are known here, so they do not conflict with late mutations.
+    /// Records a time, on the agreed clock, at which the delegation was held. This mount knew all earlier changes to
+    /// the covered inodes, so those do not conflict with late mutations.
     /// </summary>
     public void NoteGranted(long grantedNanos) => _grantedNanos = grantedNanos;
 
@@ -230,7 +230,7 @@ internal sealed class MutationQueue
     }
 
     /// <summary>Saves all that is not known to be durable, for the next mount.</summary>
-    /// <returns>How many changes are saved, including those that no directory has taken.</returns>
+    /// <returns>How many changes are saved, including those for which no conflict file could be created.</returns>
     public int SaveUndelivered() => _late.Save(_isDelivering || (IsEmpty && _kept.IsEmpty) ? null : Undelivered());
 
     /// <summary>A flush whose last batch is a durable request, unless it was sent already.</summary>
@@ -261,8 +261,8 @@ internal sealed class MutationQueue
         batch is { IsDurable: true, IsOverdue: false } && _batches.Any(b => b is { IsDurable: true, IsInFlight: true });
 
     /// <summary>
-    /// Programs that shared a group commit sync again together, and one disk write for all takes no longer than for
-    /// some.
+    /// Whether a batch waits for more fsyncs. Programs that shared the last group commit tend to sync together again,
+    /// and one disk write serves them all.
     /// </summary>
     private bool WaitsForGroupCommit(MutationBatch batch)
     {
@@ -350,7 +350,7 @@ internal sealed class MutationQueue
         if (reply.Status == Errno.EOUTOFTURN && ++batch.Retries <= MaxRetries && batch.MayOvertake
             && _recovered is null)
         {
-            // The batch that it overtook arrives meanwhile.
+            // It has overtaken an earlier batch, which should arrive before this second attempt.
             _work.Start(SendAsync(batch));
             return;
         }
@@ -436,7 +436,10 @@ internal sealed class MutationQueue
         }
     }
 
-    /// <summary>The replicas lack a kept change, unless a recovery has ended since they said so.</summary>
+    /// <summary>
+    /// Starts or joins a recovery, because the replicas lack a kept change. Does nothing if a recovery has ended since
+    /// they said so.
+    /// </summary>
     private ValueTask RecoverAsync()
     {
         if (_kept.IsEmpty && _recovered is null)
@@ -471,7 +474,7 @@ internal sealed class MutationQueue
         ResumeThrottled();
     }
 
-    /// <param name="count">Null if the replicas do not say.</param>
+    /// <param name="count">The replicas' count of this client's changes; null if they refused to tell it.</param>
     private void Restart(uint? count)
     {
         HasCount = count is not null;

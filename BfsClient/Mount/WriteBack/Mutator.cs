@@ -41,10 +41,12 @@ internal sealed class Mutator
         }
     }
 
-    /// <summary>Posted when results may differ from their predictions, on which the kernel's cache rests too.</summary>
+    /// <summary>
+    /// Posted when results may differ from their predictions, so that the kernel's cache may be wrong too.
+    /// </summary>
     public EventQueue<Unit> Mispredictions { get; } = new();
 
-    /// <summary>Posts a file that has not got a write, because that went to its conflict file.</summary>
+    /// <summary>Posts a file whose write went to its conflict file instead.</summary>
     public EventQueue<FileHandle> DivertedWrites { get; } = new();
 
     /// <summary>Mutations that were acknowledged before the replicas had them.</summary>
@@ -72,7 +74,8 @@ internal sealed class Mutator
         return BeginAsync(mutation, call);
     }
 
-    /// <returns>Set once a partial delegation may cover the removed file; null if nothing is worth the wait.</returns>
+    /// <returns>A latch that is set once a partial delegation may cover the removed file; null if the removal should
+    /// not wait.</returns>
     private Latch? RequestGrantFor(RemoveMutation removal) =>
         _delegation is { Extent.IsPartial: true } && _cache.Inodes.TryFindName(removal.File, removal.Name, out var file)
             && file != default ? _delegation.RequestForRemoval(removal, file) : null;
@@ -183,7 +186,8 @@ internal sealed class Mutator
         {
             _delegation!.ReturnInode(queued.Created);
         }
-        // By itself it may free more space, recall shares of a quota, and learn which block has changed.
+        // Outside a batch it may succeed: it can free more space, recall shares of a quota, or learn which block has
+        // changed.
         bool mayDiffer = status is Errno.EOUTDATED or Errno.ENOSPC or Errno.ECHANGED
             || (status == Errno.EDQUOT && _delegation!.Extent.IsPartial);
         return mayDiffer ? await SendAsync(queued.Mutation, call) : (status, isLeased);
@@ -213,7 +217,10 @@ internal sealed class Mutator
         return status;
     }
 
-    /// <summary>Has the mutation executed after all queued ones. Nothing that it may change is predicted.</summary>
+    /// <summary>
+    /// Executes a mutation after all queued ones, and waits for it. It joins the queue if it can. Meanwhile nothing
+    /// that it may change is predicted.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Errno> SendDirectAsync(Mutation mutation, CallToken? call)
     {
@@ -297,7 +304,7 @@ internal sealed class Mutator
     {
         if (_cache.Validity.InvalidatedAt != _cache.Inodes.LastMutation)
         {
-            // What later mutations put into the cache rests on this result.
+            // Later mutations were predicted from this result, so what they have cached is invalid too.
             _cache.Inodes.InvalidateAll();
         }
         if (mismatch == Mismatch.NoLease)

@@ -43,11 +43,13 @@ internal sealed class OpenFile
     /// <summary>The default for a plain file.</summary>
     internal EncryptionMark Mark { get; set; }
 
-    /// <summary>A program that writes a file out of order reads it back and writes more.</summary>
+    /// <summary>
+    /// It is open for reading and writing through the cache, so its program may read back what it has written.
+    /// </summary>
     internal bool ReadsBack =>
         (Mode & (OpenMode.ReadWrite | OpenMode.WithContent)) == (OpenMode.ReadWrite | OpenMode.WithContent);
 
-    /// <summary>A file that its writes make larger is evicted from the data cache.</summary>
+    /// <summary>If writes make the file larger than this, it is evicted from the data cache.</summary>
     internal int MaxCachedBytes => ReadsBack || Inode.Cached.Data?.Length > DataCache.MaxFileBytes
         ? DataCache.MaxReadWriteFileBytes : DataCache.MaxFileBytes;
 
@@ -57,7 +59,9 @@ internal sealed class OpenFile
     /// <summary>Its listing has left out a name that cannot be decrypted, and has not reported that yet.</summary>
     internal bool HasSkippedNames { get; set; }
 
-    /// <summary>How often a rewrite has begun to list it, and its change time at the last beginning.</summary>
+    /// <summary>
+    /// Of a directory: how many times a rewrite has started to list it, and its change time at the last start.
+    /// </summary>
     internal (int Count, long CtimeNanos) RewritePass { get; set; }
 
     /// <summary>Another mount had removed it when it was opened here.</summary>
@@ -68,10 +72,12 @@ internal sealed class OpenFile
     /// <summary>Its writes go to the end of the file.</summary>
     public bool Appends => (Mode & OpenMode.Append) != 0;
 
-    /// <summary>Its open told the kernel to invalidate the file's pages, and nothing shows yet that it has.</summary>
+    /// <summary>
+    /// The reply to its open told the kernel to invalidate the file's pages, and the kernel may not have done so yet.
+    /// </summary>
     internal bool DropsPages { get; set; }
 
-    /// <summary>Its reads and writes go past the kernel's pages (FOPEN_DIRECT_IO).</summary>
+    /// <summary>Its reads and writes bypass the kernel's page cache (FOPEN_DIRECT_IO).</summary>
     internal bool BypassesPages { get; set; }
 
     internal OpenInode Inode { get; }
@@ -121,7 +127,9 @@ internal sealed class OpenFile
     /// <summary>Null until a read has met a chunk.</summary>
     internal ChunkCursor? Chunks { get; set; }
 
-    /// <summary>A stand-in whose writes go to the file itself, until the next conflict.</summary>
+    /// <summary>
+    /// A new open file whose writes go to the file itself, and not to a conflict file, until the next conflict.
+    /// </summary>
     internal OpenFile Undiverted() => new(Inode, Opener, Mode) { Attributes = Attributes, Mark = Mark };
 
     /// <summary>Steps over the directory entry that was peeked.</summary>
@@ -130,7 +138,7 @@ internal sealed class OpenFile
     internal ReadaheadWindow StartReadahead(long ttlMicros) =>
         Readahead ??= new ReadaheadWindow(ttlMicros, Inode.Encrypted is null ? 0 : EncryptedBlocks.StoredBytes);
 
-    /// <summary>Frees its directory page and its readahead, which also ends that.</summary>
+    /// <summary>Frees its directory page, and ends its readahead.</summary>
     internal void DropBuffers() => (Page, Readahead) = (null, null);
 
     /// <summary>Takes the cached attributes if they are newer than those of the open.</summary>

@@ -10,7 +10,7 @@ internal sealed class OpenInode(CachedInode cached)
 {
     private const uint SetIdBits = ModeBits.SetUid | ModeBits.SetGid;
 
-    // From a conflict until the kernel has dropped its pages: the ranges that it has read since. Otherwise null.
+    // The ranges that the kernel has read since the last conflict; null once it has dropped its older pages.
     private List<(ulong Offset, ulong End)>? _readSinceConflict;
 
     public FileHandle Handle => cached.Handle;
@@ -30,7 +30,7 @@ internal sealed class OpenInode(CachedInode cached)
     /// <summary>How many were opened with <see cref="OpenMode.Truncate"/>.</summary>
     public int TruncatingCount { get; private set; }
 
-    /// <summary>Calls that have looked it up, and must be able to open it.</summary>
+    /// <summary>How many calls have looked it up, and must still be able to open it.</summary>
     public int Pins { get; private set; }
 
     /// <summary>
@@ -84,7 +84,7 @@ internal sealed class OpenInode(CachedInode cached)
 
     public void NoteJustOpened(OpenFile directory) => JustOpened = directory;
 
-    /// <param name="directory">Only if it is this one; null: whichever it is.</param>
+    /// <param name="directory">Clears it only if it is this open file; null clears it in any case.</param>
     public void ClearJustOpened(OpenFile? directory = null)
     {
         if (directory is null || directory == JustOpened)
@@ -124,11 +124,17 @@ internal sealed class OpenInode(CachedInode cached)
 
     public void NotePagesRead(ulong offset, int bytes) => _readSinceConflict?.Add((offset, offset + (ulong)bytes));
 
-    /// <summary>Whether the kernel's page may be from before the last conflict, with this mount's version.</summary>
+    /// <summary>
+    /// Whether the kernel's page at this offset may predate the last conflict, and so hold this mount's version of the
+    /// data.
+    /// </summary>
     public bool MayHavePageOfConflict(ulong offset) =>
         _readSinceConflict?.Exists(read => read.Offset <= offset && offset < read.End) == false;
 
-    /// <summary>A lock's holder reads the file itself, so the next holder must find its writes there.</summary>
+    /// <summary>
+    /// Ends the diversion of writes to conflict files. A lock's holder reads the file itself, so the next holder must
+    /// find its writes there.
+    /// </summary>
     public void NoteLockGranted() => ConflictsBeforeLock = ConflictFiles.Count;
 
     /// <summary>The next close and the next fsync of each open file fail with EIO.</summary>

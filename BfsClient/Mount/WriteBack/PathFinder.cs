@@ -13,7 +13,7 @@ namespace BfsClient.Mount.WriteBack;
 /// <param name="self">Used where the author of the change may not search or list a directory.</param>
 internal sealed class PathFinder(IRpcInvoker rpc, Credentials self)
 {
-    /// <summary>As many as a path of PATH_MAX bytes has.</summary>
+    /// <summary>The most components that a path of PATH_MAX bytes can have.</summary>
     private const int MaxDepth = 2048;
 
     // By directory, the step that last led to it. Checking that costs one request; finding it costs a listing.
@@ -27,7 +27,7 @@ internal sealed class PathFinder(IRpcInvoker rpc, Credentials self)
     public void Forget() => _stepsTo.Clear();
 
     /// <summary>Corrects a path. A directory that is gone or cannot be found keeps its known place.</summary>
-    /// <param name="known">The last name first, like the result.</param>
+    /// <param name="known">The path as the cache had it. Like the result, it begins with the last component.</param>
     public async ValueTask<PathStep[]> CompleteAsync(Credentials author, PathStep[] known)
     {
         List<PathStep> steps = [known[0]];
@@ -122,7 +122,7 @@ internal sealed class PathFinder(IRpcInvoker rpc, Credentials self)
         return result.Status == Errno.Ok;
     }
 
-    /// <param name="Mark">Of the directory.</param>
-    /// <param name="Step">The one that leads to it; null if it is the top.</param>
+    /// <param name="Mark">The directory's encryption mark.</param>
+    /// <param name="Step">Its parent and name; null if it is the root for this client.</param>
     private sealed record Found(EncryptionMark Mark, PathStep? Step);
 }

@@ -10,7 +10,8 @@ namespace BfsClient.Mount.WriteBack;
 /// <param name="HasResult"><see cref="Mutation.Result"/> is the predicted result.</param>
 /// <param name="Created">The reserved inode that the mutation uses; zero if none.</param>
 /// <param name="MayExceedQuota">Only a quota has prevented the prediction.</param>
-/// <param name="Moved">The file that such a rename would move, which the operation does not name.</param>
+/// <param name="Moved">If a quota prevented the prediction of a rename: the file that it moves, whose handle is not in
+/// the operation.</param>
 internal readonly record struct Prediction(bool HasResult, long TimeNanos, FileHandle Created, bool MayExceedQuota,
     FileHandle Moved);
 
@@ -72,7 +73,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         && _inodes.TryGetLeased(file, out FileAttributes attributes)
         && ClientLimits.MayDecide(rights, mutation, attributes);
 
-    /// <summary>Whether it names the snapshots' directory, or a real entry that hides that.</summary>
+    /// <summary>Whether the mutation names the virtual directory of snapshots, or a real entry that hides it.</summary>
     private static bool DependsOnSnapshots(Mutation mutation) => mutation switch
     {
         CreateMutation create => DentryCache.MayAppear(create.File, create.Name),
@@ -83,7 +84,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         _ => false,
     };
 
-    /// <summary>Nothing but the queue can change it.</summary>
+    /// <summary>Whether only queued mutations can change the file.</summary>
     private bool IsExclusive(FileHandle file) => delegation.Extent.Covers(file) && !direct.MayChange(file);
 
     /// <summary>A held directory with leased dentries that the caller may change.</summary>

@@ -65,7 +65,7 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
         {
             locks.Add(whole);
         }
-        // Also for programs on other machines, to which the replicas report them in this order.
+        // The replicas report the locks to other machines in this order too.
         locks.Sort(static (a, b) => a.First.CompareTo(b.First));
         return new ProgramLocks(locks);
     }

@@ -31,7 +31,7 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
 
     public bool AreSet { get; private set; }
 
-    /// <summary>Other mounts may rely on any quota, so giving a file away cannot be predicted.</summary>
+    /// <summary>Quotas are shared with other mounts, so a change of a file's owner cannot be predicted.</summary>
     public bool AreShared => AreSet && _areShared;
 
     /// <summary>A delegation begins.</summary>
@@ -42,8 +42,12 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
         _budgets.Clear();
     }
 
-    /// <summary>Charges a file's owner and tree, whatever the result. Only tree quotas apply to root.</summary>
-    /// <remarks>But root must not use up what another mount relies on.</remarks>
+    /// <summary>
+    /// Charges a file's owner and tree, even if it returns false. Root is subject only to tree quotas.
+    /// </summary>
+    /// <remarks>
+    /// If quotas are shared, root is checked against the owner's too, since other mounts rely on their shares.
+    /// </remarks>
     /// <param name="isContested">A mutation is in flight that is charged only when it ends.</param>
     /// <returns>Whether both are certain to stay within their quotas.</returns>
     public bool TryTake(in Credentials cred, uint owner, ushort tree, int files, long blocks, bool isContested)
@@ -132,7 +136,7 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
         }
     }
 
-    /// <returns>Nothing if the replicas refuse, as they do before version 9.</returns>
+    /// <returns>Zeros if the replicas refuse, as they do before version 9.</returns>
     private async ValueTask<(uint Files, uint Blocks)> TakeShareAsync(ulong subject)
     {
         OpBuffer buffer = rpc.Rent();

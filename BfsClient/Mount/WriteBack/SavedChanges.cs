@@ -5,13 +5,13 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;
 
-/// <summary>Where one client's undelivered changes outlast its mount.</summary>
+/// <summary>Persistent storage for one client's undelivered changes.</summary>
 internal interface IChangeStore
 {
     /// <summary>What earlier mounts have saved.</summary>
     SavedChanges Earlier { get; }
 
-    /// <summary>Replaces what is saved. That is durable when it returns.</summary>
+    /// <summary>Replaces the saved changes, and returns when the new ones are durable.</summary>
     /// <exception cref="IOException">The disk refuses it.</exception>
     void Write(SavedChanges changes);
 }
@@ -23,7 +23,8 @@ internal interface IChangeStore
 /// <param name="First">
 /// The number of the first of <paramref name="Queued"/>, some of which may have executed; null if it is unknown.
 /// </param>
-/// <param name="Refused">Those without a number, such as changes that no directory has taken.</param>
+/// <param name="Refused">The changes without a number, such as those for which no conflict file could be
+/// created.</param>
 internal sealed record SavedChanges(uint? First, SavedChange[] Queued, SavedChange[] Refused)
 {
     public static SavedChanges None { get; } = new(null, [], []);

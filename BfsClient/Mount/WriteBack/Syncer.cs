@@ -12,7 +12,7 @@ internal sealed class Syncer
 {
     private static readonly TimeSpan s_syncDelay = TimeSpan.FromSeconds(1);
 
-    /// <summary>So many kept bytes are synced without delay.</summary>
+    /// <summary>Once this many bytes are kept, they are synced without delay.</summary>
     private const int SyncBytes = 8 << 20;
 
     private readonly RpcClient _rpc;
@@ -86,7 +86,7 @@ internal sealed class Syncer
         }
     }
 
-    /// <summary>Any durable request would do. This one recalls nothing.</summary>
+    /// <summary>Sends a CountChanges. Any durable request would do, but this one recalls no delegation.</summary>
     private async ValueTask SyncInBackgroundAsync()
     {
         InvokeResult result = await _rpc.InvokeAsync(_countChanges, readOnly: false, _body);

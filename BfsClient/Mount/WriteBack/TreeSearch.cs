@@ -21,7 +21,9 @@ internal sealed class TreeSearch(InodeTable inodes, HeldInodes held)
     private int _visitsLeft;
     private bool _hasSkipped;
 
-    /// <summary>The next search begins at this name, or with its directory if one request covers that.</summary>
+    /// <summary>
+    /// Makes the next search begin at this name, or at the start of its directory if that fits one request.
+    /// </summary>
     public void MoveTo(FileHandle directory, ulong key)
     {
         CachedInode? at = inodes.Find(directory);

@@ -21,19 +21,21 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private const long MinBackoffMicros = 35_000;
     private const long MaxBackoffMicros = 64 * MinBackoffMicros;
 
-    /// <summary>After a search of the cache that found nothing to request, unless a listing arrives.</summary>
+    /// <summary>The pause after a search of the cache that found nothing to request. A new listing ends it.</summary>
     private const long SearchPauseMicros = 100_000;
 
-    /// <summary>So many newly listed names are worth a request before any of them is missed.</summary>
+    /// <summary>This many newly listed names are worth a request before any of them is missed.</summary>
     private const int MinAhead = 32;
 
     /// <summary>A grant that is recalled sooner was not worth its round trips.</summary>
     private const long UsefulMicros = 400_000;
 
-    /// <summary>In a tree that exceeds one request, each mutation pays for so many inodes.</summary>
+    /// <summary>
+    /// In a tree too large for one request, each mutation earns the credit to request this many inodes.
+    /// </summary>
     private const int CreditPerMutation = 8;
 
-    /// <summary>A search that finds nothing takes time too.</summary>
+    /// <summary>The least credit that a search costs, since it takes time even if it finds nothing.</summary>
     private const int MinSearchCost = 64;
 
     private const int MaxTracked = 4096;
@@ -55,8 +57,8 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private long _searchedListed;
     private bool _requestsAhead;
 
-    // How many more inodes of large trees may be requested. Mutations that are scattered over more inodes than the
-    // cache can mark as held would each request hundreds in vain.
+    // How many more inodes of large trees may be requested. Without this bound, mutations that are scattered over more
+    // inodes than the cache holds would each request hundreds in vain.
     private int _credit = inodes.MaxInodes;
 
     // Of the last request: how many of its inodes were missed themselves, and the tree that supplied the rest.
@@ -77,15 +79,15 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
 
     public void NoteMutation() => _credit = Math.Min(inodes.MaxInodes, _credit + CreditPerMutation);
 
-    /// <param name="file">What the removal's name leads to.</param>
+    /// <param name="file">The file that is to be removed.</param>
     public void NoteRemoval(RemoveMutation removal, FileHandle file) =>
         _inodeOrder.NoteRemoval(removal.File, NameHash.KeyOf(removal.Name), file);
 
     /// <summary>Counts a miss before it happens, if that makes the tree wanted.</summary>
-    /// <param name="file">What the removal's name leads to; it is not held.</param>
+    /// <param name="file">The file that is to be removed; it is not held.</param>
     public bool NoteImminentMiss(RemoveMutation removal, FileHandle file)
     {
-        // A listing recalls a directory's files together, so one miss is reason to want them back.
+        // Another mount's listing recalls all files of a directory, so one miss is enough to request them again.
         bool wasRecalled = held.WasRecalled(file);
         if (!wasRecalled && (_treeMisses < MinMisses - 1 || CommonAncestor(_tree, removal.File) == default))
         {
@@ -238,7 +240,9 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         }
     }
 
-    /// <summary>Misses on one file call for that file, and misses on several for their directory's.</summary>
+    /// <summary>
+    /// Repeated misses on one file make that file wanted; misses on several make their directory's tree wanted.
+    /// </summary>
     private void NoteFileMiss(FileHandle file)
     {
         if (inodes.Find(file) is not { } inode || held.Contains(inode))

@@ -27,16 +27,18 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
     /// <summary>How long a large file's data waits to fill its window. A slower writer's goes to pages.</summary>
     private static readonly TimeSpan s_fillTime = TimeSpan.FromSeconds(2);
 
-    /// <summary>Another file's sync lets a writer fill it, unless that pauses for so long.</summary>
+    /// <summary>During another file's sync, a writer may go on filling its window until it pauses this long.</summary>
     private static readonly TimeSpan s_pauseDuringSync = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>How many of those times the sync waits at most.</summary>
+    /// <summary>The sync waits for at most this many such intervals.</summary>
     private const int MaxWaitsDuringSync = 5;
 
     /// <summary>The bound on dirty data, over all files.</summary>
     public const int MaxDirtyBytes = 16 << 20;
 
-    /// <summary>The bound for a while after a sync has waited for other files, as the next one will.</summary>
+    /// <summary>
+    /// The bound for a while after a sync has waited for other files' data, to keep the next sync short.
+    /// </summary>
     private const int MaxDirtyBytesDuringSyncs = 1 << 20;
 
     private static readonly TimeSpan s_syncWindow = TimeSpan.FromSeconds(1);
@@ -51,7 +53,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
     private int _recentSyncs;
     private BlockSplitter? _splitter;
 
-    // The files whose last run waits to fill its window, with the number of the run that their timer is for.
+    // The files whose last run waits to fill its window, each with the number of the run that its timer is for.
     private readonly Dictionary<OpenInode, long> _filling = [];
 
     /// <summary>Posted when a write operation has its result, before flushes that wait for it end.</summary>
@@ -94,7 +96,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         {
             AwaitRest(file.Inode, queue.Incomplete);
         }
-        // Only after all is queued: a piece whose result is predicted would seem to be the last.
+        // Send only after all pieces are queued. A predicted write ends at once, and would seem to be the file's last.
         Send(file.Inode);
         large.NoteWrite(file.Inode);
         if (mayWait)
@@ -181,14 +183,16 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         {
             var signal = Signal.Rent();
             _throttled.Enqueue(signal);
-            // Delayed data would not drain by itself. Predicted writes end at once, so the writer is queued first.
+            // Delayed data would not drain by itself. Flush after queueing the writer: predicted writes end at once.
             FlushLongDelayed();
             FlushFillingIfStuck();
             await signal.Task;
         }
     }
 
-    /// <summary>Windows that are not full must not take all the room that their writers wait for.</summary>
+    /// <summary>
+    /// Flushes partly filled windows if they use up the dirty limit, since their writers could then never fill them.
+    /// </summary>
     private void FlushFillingIfStuck()
     {
         if (!HasCapacity && !large.AreInFlight)
@@ -255,7 +259,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         return error;
     }
 
-    /// <summary>A busy writer is about to fill its window, most of which a flush would send to pages.</summary>
+    /// <summary>
+    /// Flushes a file for a sync. Another file's busy writer first gets time to fill its window, because a flush would
+    /// send most of that window to pages.
+    /// </summary>
     private Task FlushForSyncAsync(OpenInode inode, OpenInode? own)
     {
         WriteQueue queue = inode.Writes;
@@ -318,7 +325,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         WriteBundle bundle = RentBundle();
         while (inode.Writes.TryNext(bundle, large.BulkPolicyFor(inode), large.ChunkPolicyFor(inode)))
         {
-            // A bulk request takes too long for the relay to spin.
+            // The event loop should not spin while it waits for a bulk request, which takes long.
             Delivery delivery = bundle.IsBulk ? Delivery.Background : Delivery.Normal;
             work.Start(SendAsync(inode, new WriteMutation(bundle) { Delivery = delivery }));
             bundle = RentBundle();
@@ -366,7 +373,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Large
         }
         if (inode.Encrypted is not null)
         {
-            // Not before, because earlier patches are applied to the cached blocks.
+            // Cache the blocks only now, because earlier patches must be applied to the old cached blocks.
             foreach (WritePiece piece in write.Bundle.Pieces)
             {
                 updater.StoreWritten(inode.Cached, piece.Offset, piece.Data, appends: false, piece.File.MaxCachedBytes);

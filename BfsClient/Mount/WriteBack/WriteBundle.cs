@@ -24,7 +24,7 @@ internal sealed class WriteBundle
 
     public bool IsEmpty => Pieces.Count == 0;
 
-    /// <summary>It cannot be sent as it is: see <see cref="IPatchWriter"/>.</summary>
+    /// <summary>It has parts of encrypted blocks, so only an <see cref="IPatchWriter"/> can send it.</summary>
     public bool HasPatches { get; private set; }
 
     public bool IsBulk => DataBytes > FileLimits.MaxTransferBytes;
@@ -59,7 +59,7 @@ internal sealed class WriteBundle
         return true;
     }
 
-    /// <summary>Adds the next piece of a run, which must become <see cref="IsBulk"/>.</summary>
+    /// <summary>Adds the next piece of a run. The complete run must be long enough for <see cref="IsBulk"/>.</summary>
     public void AddToRun(WritePiece piece)
     {
         BfsAssert.That(IsEmpty || piece.Continues(Pieces[^1]));
@@ -112,7 +112,7 @@ internal sealed class WriteBundle
         {
             return Pieces[0].Encode(mutation);
         }
-        // It is encoded again if its token was refused.
+        // A bundle is encoded a second time if the replicas refuse its fencing token.
         ReturnBuffer();
         _buffer = ArrayPool<byte>.Shared.Rent(mutation.EncodedBytes);
         WireWriter writer = new(_buffer);

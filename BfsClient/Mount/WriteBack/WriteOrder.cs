@@ -4,9 +4,10 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Keeps a file that is written in order a prefix of itself: <b>no write executes before an earlier one that extends
-/// the file to a smaller size.</b> The replicas order concurrent requests either way, so such a write is sent after the
-/// earlier ones, and names the size that those will leave. If it overtakes them it is refused, and sent again.
+/// Orders a file's writes, so that a sequentially written file always holds a prefix of its data. Invariant: <b>no
+/// write executes before an earlier one that extends the file to a smaller size.</b> The replicas may execute
+/// concurrent requests in any order, so each write names the size that the earlier ones will leave. If it overtakes
+/// them, the replicas refuse it, and it is sent again.
 /// </summary>
 /// <param name="leases">Sends the mutations, fenced by the locks on the file.</param>
 internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
@@ -14,7 +15,9 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
     /// <summary>The operations without a result, in the order of their writes.</summary>
     private readonly List<Turn> _turns = [];
 
-    /// <summary>A failed write that has left the file short. Later ones fail too, until a program is told.</summary>
+    /// <summary>
+    /// A failed write that has left the file short. Later writes fail too, until the error is reported.
+    /// </summary>
     private (Turn Turn, Errno Error)? _gap;
 
     /// <summary>A lower bound on the file's size at the replicas.</summary>
@@ -23,7 +26,7 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
     /// <summary>The replicas use a version that takes no size with a write.</summary>
     private bool _lacksConditions;
 
-    /// <summary>What an operation needs of the earlier ones that it follows.</summary>
+    /// <summary>How far the earlier operations must have got before an operation may proceed.</summary>
     internal enum Need
     {
         /// <summary>Those that extend the file are on their way.</summary>
@@ -36,7 +39,7 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
         Done,
     }
 
-    /// <summary>Adds an operation behind all others. It must <see cref="End"/>.</summary>
+    /// <summary>Adds an operation behind all others. The caller must call <see cref="End"/> for it.</summary>
     public Turn Begin(WriteBundle bundle)
     {
         if (_turns.Count == 0)
@@ -65,7 +68,7 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
         Wake();
     }
 
-    /// <summary>A program has learned that a write has failed, so what it writes next is its own choice.</summary>
+    /// <summary>Allows writes beyond a failed one again, because the error has been reported to a program.</summary>
     public void ForgetFailure() => _gap = null;
 
     public bool MustWait(Turn turn, Need need)
@@ -83,7 +86,8 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
         return false;
     }
 
-    /// <returns>The error of an earlier write without which this one would leave a hole; it must not be sent.</returns>
+    /// <returns>Ok, or the error of an earlier write. In that case this one must not be sent, as it would leave a
+    /// hole.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Errno> WaitAsync(Turn turn, Need need)
     {
@@ -121,7 +125,8 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
                 _sizeBytes = Math.Max(_sizeBytes, write.Result.First.SizeBytes);
                 return status;
             }
-            // If no earlier one has failed, this one has overtaken them, and would do so again.
+            // Unless an earlier write was refused too, this one has overtaken them. It would again, so it waits for
+            // their results.
             need = turn.IsSent ? Need.Extended : Need.Sent;
             Retract(turn);
             if (write.MinSizeBytes == 0 || status is not (Errno.ERANGE or Errno.EINVAL))
@@ -148,7 +153,10 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
         return size;
     }
 
-    /// <summary>Those that follow a refused operation will be refused too, so new ones wait for their resend.</summary>
+    /// <summary>
+    /// Marks a refused operation and its followers as unsent. The followers will be refused too, and new operations
+    /// must wait until all are sent again.
+    /// </summary>
     private void Retract(Turn refused)
     {
         foreach (Turn turn in _turns.Skip(_turns.IndexOf(refused)))

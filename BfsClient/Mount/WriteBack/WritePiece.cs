@@ -57,7 +57,10 @@ internal sealed class WritePiece
 
     private int MaxAppendBytes => IsPatch ? EncryptedBlocks.MaxAppendBytes : FileLimits.MaxTransferBytes;
 
-    /// <summary>No piece crosses a multiple of 60 KiB, or the end of a window.</summary>
+    /// <summary>
+    /// The end of the frame around an offset. Frames end at multiples of 60 KiB and at the ends of windows, and no
+    /// piece crosses a frame's end.
+    /// </summary>
     public static ulong FrameEnd(ulong offset) => Math.Min(
         offset - (offset % FileLimits.MaxTransferBytes) + FileLimits.MaxTransferBytes,
         offset - (offset % ChunkWire.WindowBytes) + ChunkWire.WindowBytes);
@@ -96,7 +99,7 @@ internal sealed class WritePiece
         return true;
     }
 
-    /// <summary>Whether one Write can carry it after the other.</summary>
+    /// <summary>Whether this piece directly follows the other, so that one Write can carry both.</summary>
     public bool Continues(WritePiece before) =>
         File == before.File && Flags == before.Flags && !IsPatch && (Appends || Offset == before.End);
 

@@ -19,13 +19,19 @@ internal readonly record struct ChunkPolicy(bool MayStart, bool Waits, ulong Siz
 /// <summary>
 /// One file's dirty data, in the order of the writes. It decides what may be sent next; <see cref="WriteBuffer"/> sends
 /// it. Overlapping pieces are never in flight together, and <see cref="WriteOrder"/> orders those that extend the file.
+/// <para>
+/// Invariant: the first <c>_inFlight</c> pieces are in flight and do not change, and the others are unsent. The held
+/// patch, if any, is newer than all of them.
+/// </para>
 /// </summary>
 internal sealed class WriteQueue
 {
     public const byte AppendFlag = 1;
     public const byte KeepSetIdFlag = 2;
 
-    /// <summary>Never sent: the piece is plaintext for an encrypted file, within one block unless it appends.</summary>
+    /// <summary>
+    /// Marks a patch: plaintext for an encrypted file, within one block unless it appends. This flag is never sent.
+    /// </summary>
     public const byte PatchFlag = 128;
 
     /// <summary>Operations in flight per file; leaves slots of the client to other files and calls.</summary>
@@ -34,7 +40,7 @@ internal sealed class WriteQueue
     /// <summary>A shorter run would not be a bulk request.</summary>
     private const int MinBulkBytes = Limits.MaxOperationBytes;
 
-    /// <summary>A run that could be predicted is not worth two round trips unless it has this length.</summary>
+    /// <summary>Under the delegation, a shorter run is sent as predicted Writes, which saves two round trips.</summary>
     private const int MinUnpredictedBytes = 512 * 1024;
 
     /// <summary>After this many bytes of sequential writes, the queue expects more of them.</summary>
@@ -48,7 +54,8 @@ internal sealed class WriteQueue
     private long _nextNumber = 1;
     private long _dueNumber;
 
-    // The last piece, if it is a patch that the next write may complete. It would end a run of whole blocks.
+    // The last piece, if it is a patch that the next write may complete. Sending it now would end a run of whole
+    // blocks.
     private WritePiece? _held;
 
     // Pieces in flight, which come first, the operations that carry them, and the bulk Writes among those.
@@ -73,7 +80,7 @@ internal sealed class WriteQueue
     /// <summary>The last <see cref="TryNext"/> found a run to send, but no bulk request could start.</summary>
     public bool WaitsForBulk { get; private set; }
 
-    /// <summary>That run is to be a chunk.</summary>
+    /// <summary>The run of <see cref="WaitsForBulk"/> is to be stored as a chunk.</summary>
     public bool WaitsForChunk { get; private set; }
 
     /// <summary>
@@ -81,7 +88,10 @@ internal sealed class WriteQueue
     /// </summary>
     public long Filling { get; private set; }
 
-    /// <summary>A flush could cut a window short. A timer, a Reserve or an upload's end sends the data.</summary>
+    /// <summary>
+    /// The data waits to become a chunk, which a flush could prevent. A timer, a Reserve's result or the end of an
+    /// upload sends it.
+    /// </summary>
     public bool IsHeldForChunk => Filling != 0 || WaitsForChunk;
 
     /// <summary>So much was written in order that a chunk is likely to follow.</summary>
@@ -90,7 +100,9 @@ internal sealed class WriteQueue
     /// <summary>The sum of all writes.</summary>
     public long WrittenBytes { get; private set; }
 
-    /// <summary>Two whole bulk Writes, or some encrypted appends, are ready. More would not be sent sooner.</summary>
+    /// <summary>
+    /// Two whole bulk Writes, or several encrypted appends, wait to be sent. Buffering more would gain nothing.
+    /// </summary>
     public bool IsBacklogged => _pieces is [{ IsPatch: true, Appends: true }, ..]
         ? _inFlight > 0 && _pieces.Count - _inFlight > MaxWaitingAppends
         : (WaitsForBulk || _waitsToAppend)
@@ -107,13 +119,15 @@ internal sealed class WriteQueue
     public Errno LastError { get; private set; }
 
     /// <summary>
-    /// The number of the piece that waits for the rest of its append, so that no other mount's comes between; else 0.
+    /// The number of the piece that waits for the rest of its append; else 0. Both parts are sent together, so that no
+    /// other mount's append comes between them.
     /// </summary>
     public long Incomplete { get; private set; }
 
     /// <summary>Adds data that lies within one frame: coalesced with a piece if possible, else as a new one.</summary>
     /// <param name="mayWait">It is sent only after <see cref="MarkDue"/>.</param>
-    /// <param name="mayContinue">It starts a new piece, so that the rest fits, and is <see cref="Incomplete"/>.</param>
+    /// <param name="mayContinue">More of this append may follow. The data starts a new piece, so that the rest fits,
+    /// and that piece is <see cref="Incomplete"/>.</param>
     /// <returns>The growth of the dirty data, which excludes overwritten bytes.</returns>
     public int Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait,
         bool mayContinue, Stack<WritePiece> pool)
@@ -125,7 +139,7 @@ internal sealed class WriteQueue
         bool follows = (offset == _end || skipsPatches) && (flags & AppendFlag) == 0;
         (_sequentialBytes, _end) = ((follows ? _sequentialBytes : 0) + data.Length, offset + (ulong)data.Length);
         WrittenBytes += data.Length;
-        // Not past a piece that overlaps the data, or the order of the two would be lost.
+        // Do not merge across a piece that overlaps the data, which would reorder the two.
         for (int i = _pieces.Count - 1; i >= _inFlight && !mayContinue; i--)
         {
             if (_pieces[i].TryMerge(file, offset, flags, data, out int grown))
@@ -199,10 +213,13 @@ internal sealed class WriteQueue
     public bool IsDelayed => _inFlight == 0 && (_held is not null || _pieces.Exists(p => !p.MayWait));
 
     /// <summary>
-    /// Takes the next pieces to send, as many as fit in one operation. While an operation is in flight, pieces coalesce
-    /// until they fill the next. When none is, all go at once if the last ends within a page, as a file's last write
-    /// does; otherwise more is likely to follow, and they wait for <see cref="MarkDue"/>. Pieces that may wait always
-    /// do, unless full. Adjoining pieces coalesce likewise until they fill a bulk Write.
+    /// Takes the next pieces to send, as many as fit in one operation.
+    /// <para>
+    /// While an operation is in flight, pieces coalesce until they fill the next. With none in flight, they are sent at
+    /// once if the last ends within a page, as a file's last write does. Otherwise more data is likely, and they wait
+    /// for <see cref="MarkDue"/>. Pieces with <see cref="WritePiece.MayWait"/> always wait for that, unless they are
+    /// full. Adjoining pieces coalesce in the same way until they fill a bulk Write.
+    /// </para>
     /// </summary>
     /// <param name="bundle">Empty.</param>
     /// <param name="bulk">Null if there are no bulk requests.</param>
@@ -269,7 +286,10 @@ internal sealed class WriteQueue
     /// <summary>A small file costs less in pages, where its write may be predicted.</summary>
     public static int MinChunkBytesAt(ulong offset) => offset == 0 ? MinUnpredictedBytes : MinBulkBytes;
 
-    /// <summary>Within a file the window may have a longer chunk, which a shorter one cannot replace.</summary>
+    /// <summary>
+    /// A run becomes a chunk if it fills its window, or is long enough and ends the file. Elsewhere the window may
+    /// already have a longer chunk, which a shorter one cannot replace.
+    /// </summary>
     private static bool IsWorthChunk(ulong offset, int bytes, ulong sizeBytes) => bytes == ChunkWire.WindowBytes
         || (offset + (ulong)bytes >= sizeBytes && bytes >= MinChunkBytesAt(offset));
 
@@ -291,7 +311,7 @@ internal sealed class WriteQueue
         return true;
     }
 
-    /// <summary>The run: the next unsent pieces, as far as they adjoin and fit one bulk Write.</summary>
+    /// <summary>Finds the next run: the unsent pieces that adjoin each other and fit one bulk Write.</summary>
     /// <returns>The index after its last piece, and its length.</returns>
     private (int End, int Bytes) FindRun(bool endsWithWindow)
     {
@@ -362,7 +382,8 @@ internal sealed class WriteQueue
         return false;
     }
 
-    /// <param name="bundle">A patch is applied after the pieces of this, so they do not delay it.</param>
+    /// <param name="bundle">The operation being filled. A patch is applied after its pieces, so it need not wait for
+    /// them.</param>
     private bool IsDue(WritePiece next, bool coalesces, WriteBundle bundle) => next.Number != Incomplete
         && (next.Number <= _dueNumber || next.IsFull || !(coalesces || next.MayWait))
         && !ConflictsWithSent(next, next.IsPatch ? _inFlight - bundle.Pieces.Count : _inFlight);
@@ -391,7 +412,9 @@ internal sealed class WriteQueue
     /// <summary>Records an error for the next close or fsync: data was lost, or may have been.</summary>
     public void Fail(Errno error) => (ErrorCount, LastError) = (ErrorCount + 1, error);
 
-    /// <summary>The last error, which a program is about to be told.</summary>
+    /// <summary>
+    /// Returns the last error for reporting to a program, and allows writes beyond the failed one again.
+    /// </summary>
     public Errno ReportError()
     {
         Order?.ForgetFailure();
