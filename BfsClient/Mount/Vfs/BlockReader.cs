@@ -7,13 +7,16 @@ using static BfsCore.FileProtocol.EncryptedBlocks;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>A block that a change is to be based on.</summary>
-/// <param name="IsCertain">The file has it for as long as it has its present leased attributes.</param>
+/// <param name="IsCertain">The block is current for as long as the file's leased attributes stay the same.</param>
 internal readonly record struct BaseBlock(StoredBlock Block, bool IsCertain);
 
 /// <summary>Finds and decrypts single blocks of encrypted files, at the least cost.</summary>
 internal sealed class BlockReader(ClientCache cache, KeyTable keys, ChunkedFileReader reader)
 {
-    /// <summary>A wrong guess costs no more than a read, because the refusal has the block.</summary>
+    /// <summary>
+    /// Returns a block from memory, a guess, or a read. A wrong guess costs no more than a read, because the replicas'
+    /// refusal contains the current block.
+    /// </summary>
     /// <param name="conflict">The reply to the last attempt; null for the first.</param>
     public ValueTask<Outcome<BaseBlock>> FindAsync(OpenFile file, ulong index, KnownBlock? conflict, CallToken? call)
     {

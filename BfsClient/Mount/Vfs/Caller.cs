@@ -8,7 +8,7 @@ namespace BfsClient.FileSystem;
 internal readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken? Call = null)
 {
     /// <summary>
-    /// The kernel has allowed it more than its user may do: see <see cref="FileLimits.CapableGroup"/>.
+    /// The kernel has granted the caller more than its user's permissions: see <see cref="FileLimits.CapableGroup"/>.
     /// </summary>
     public bool IsCapable { get; init; }
 }

@@ -123,7 +123,9 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
         return total;
     }
 
-    /// <summary>Starts reading the longest beginning of a range that is stored in one way.</summary>
+    /// <summary>
+    /// Starts reading the longest prefix of a range that is stored in one way: in pages, in a chunk, or masked.
+    /// </summary>
     private (Task<Part> Read, int Wanted) StartPart(OpenFile file, ChunkMap map, ulong offset, Memory<byte> destination,
         CallToken? call)
     {
@@ -153,7 +155,7 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
         return status == FetchStatus.Ok ? new Part(destination.Length) : new Part(Errno.EREMOTE, chunk, status);
     }
 
-    /// <summary>Reads within one unit: what the pages have, and from the chunk what they do not hide.</summary>
+    /// <summary>Reads within one unit: the masked bytes from the pages, and the others from the chunk.</summary>
     private async Task<Part> ReadMaskedAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
         const int MaskAt = ChunkWindow.WireBytes, PagesAt = MaskAt + ChunkWire.MaskBytes;
@@ -198,13 +200,16 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
         unit[shownTo..].CopyTo(destination[(shownTo - from)..]);
     }
 
-    /// <summary>A mount with a lease serves a map only under that, so reads are as current as of pages.</summary>
+    /// <summary>
+    /// Whether a chunk map may still be used. If the mount has a lease, the map must be leased, so that reads of chunks
+    /// are as current as reads of pages.
+    /// </summary>
     private bool IsCurrent(ChunkMap map, CachedInode inode) => cache.Validity.HasLease
         ? inode.MutationsInFlight == 0 && inode.LastMutation <= map.Stamp.Mutation
             && cache.Validity.IsLeased(inode.Handle, map.Stamp)
         : inode.IsUnchangedSince(map.Stamp, map.CtimeNanos);
 
-    /// <summary>Reads one block of an encrypted file as it is at one moment, past all caches.</summary>
+    /// <summary>Reads one block of an encrypted file atomically, bypassing all caches.</summary>
     public async ValueTask<Outcome<StoredBlock>> FetchBlockAsync(OpenFile file, ulong index, CallToken? call)
     {
         ulong offset = index * EncryptedBlocks.StoredBytes;
@@ -228,7 +233,7 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
             {
                 continue;
             }
-            // All of the chunk's block, even if it was truncated since: a part could not be decrypted.
+            // Read the chunk's whole block even if the file was truncated since, as a part cannot be decrypted.
             int count = Math.Min(block.Length, chunk.Bytes - within);
             Part part = await ReadChunkAsync(chunk, within, block.AsMemory(0, count));
             if (!part.Bytes.Failed)
@@ -245,7 +250,7 @@ internal sealed class ChunkedFileReader(MountStackOptions options, OrderedRpc rp
         }
     }
 
-    /// <summary>Decides whether a read begins again after a chunk has failed it.</summary>
+    /// <summary>Decides whether to retry a read after a chunk could not be read.</summary>
     /// <param name="failedBefore">The last chunk that was lost.</param>
     private async ValueTask<Errno> PrepareRetryAsync(Part read, ChunkId failedBefore, long startMicros, CallToken? call)
     {

@@ -70,7 +70,8 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
     public bool TryGetDirtySize(OpenFile file, out FileAttributes attributes)
     {
         attributes = file.Inode.Cached.Last;
-        // Another open may have let the kernel cache an old page during a write. Only a new time invalidates that.
+        // With a second open file, the kernel may have cached an old page during a write. Only a new modification time
+        // invalidates that page.
         if (file.Inode.Writes.IsEmpty || file.Inode.WasOpenTwice || file.Inode.Encrypted is not null
             || !cache.TryGetLength(file.Inode.Cached, out int length))
         {

@@ -45,14 +45,19 @@ internal sealed class EncryptedData(ClientCache cache, WriteKeys keys, WriteBuff
             ? contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false)
             : PrepareThenWritePagesAsync(file, offset, data.ToArray(), keepSetId);
 
-    /// <summary>A refusal would lose the stores. So if there is no new key, they go under the newest known.</summary>
+    /// <summary>
+    /// Writes pages that were dirtied through a mapping. A refusal would lose that data, so if no new key can be had,
+    /// the newest known key is used.
+    /// </summary>
     private async ValueTask<Errno> PrepareThenWritePagesAsync(OpenFile file, ulong offset, byte[] data, bool keepSetId)
     {
         _ = await keys.PrepareAsync(file.Opener, file.Inode.Encrypted!.Tree, file.Handle, call: null);
         return await contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
     }
 
-    /// <summary>A file that stays open must not go on under a key that was revoked.</summary>
+    /// <summary>
+    /// Checks the write key first, because a file that stays open must not be written under a revoked key.
+    /// </summary>
     private async ValueTask<Errno> PrepareThenWriteAsync(OpenFile file, ulong offset, byte[] data, bool keepSetId,
         bool appends, bool mayContinue, CallToken? call)
     {
@@ -66,7 +71,10 @@ internal sealed class EncryptedData(ClientCache cache, WriteKeys keys, WriteBuff
             : await contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
     }
 
-    /// <summary>The cached blocks lack what is queued, and have what may still be refused.</summary>
+    /// <summary>
+    /// Reads ciphertext after a flush, because the cached blocks lack queued writes, and include writes that the
+    /// replicas may still refuse.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<int>> ReadStoredAsync(OpenFile file, ulong offset, Memory<byte> stored,
         CallToken? call)
@@ -79,7 +87,7 @@ internal sealed class EncryptedData(ClientCache cache, WriteKeys keys, WriteBuff
             ? count : await reader.ReadAsync(file, offset, stored, readsAhead: wasClean, call);
     }
 
-    /// <param name="skipped">The plaintext of the first block that precedes the destination.</param>
+    /// <param name="skipped">How many plaintext bytes of the first block precede the requested range.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<int>> DecryptAsync(OpenFile file, ulong index, ReadOnlyMemory<byte> stored,
         int skipped, Memory<byte> destination, Memory<byte> scratch, CallToken? call)
@@ -111,7 +119,10 @@ internal sealed class EncryptedData(ClientCache cache, WriteKeys keys, WriteBuff
         return total;
     }
 
-    /// <summary>The block may have been read in two parts, or be under a key that is not known yet.</summary>
+    /// <summary>
+    /// Reads a block again that failed to decrypt. It may have been read in two parts around a write, or be under a key
+    /// that is not known yet.
+    /// </summary>
     private async ValueTask<Outcome<int>> ReadAgainAsync(OpenFile file, ulong index, Memory<byte> plain,
         CallToken? call)
     {

@@ -87,7 +87,10 @@ internal sealed class EncryptedListings(EncryptionMarks marks, KeyTable keys, Pi
 
     private bool HasEntry(OpenFile directory) => TryPeekEntry(directory, out _);
 
-    /// <summary>The page may be newer than the cached mark, and have names under a key that is not known yet.</summary>
+    /// <summary>
+    /// Finds the keys for the page's names. The page may be newer than the cached mark, and have names under a key that
+    /// is not known yet.
+    /// </summary>
     private async ValueTask<Errno> FindKeysAsync(OpenFile directory, CallToken? call)
     {
         if (directory.Page is not { IsAtEnd: false } page || (page.Entries[0].Name is [(byte)'.']

@@ -6,14 +6,19 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;
 
-/// <summary>The calls on names and symbolic links, which it encrypts in an encrypted directory.</summary>
+/// <summary>
+/// Handles the calls on names and symbolic links. In an encrypted directory it encrypts names and link targets.
+/// </summary>
 internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, KeyTable keys, StoredNames stored,
     PinnedRoots pins, TrashGuard trash, InodeReader reader, AttributeOperations attributes, NameOperations names,
     Action<string> warn)
 {
     private bool _hasWarned;
 
-    /// <summary>Whether an entry of an encrypted directory is encrypted with it. Only lying replicas say no.</summary>
+    /// <summary>
+    /// Whether an entry of an encrypted directory is under that directory's keys. Only faulty replicas return one that
+    /// is not.
+    /// </summary>
     public static bool Belongs(in EncryptionMark directory, in FileAttributes entry) =>
         !EncryptionMark.AppliesTo(entry.Mode)
             || (entry.Encryption.SharesKeysWith(directory) && !entry.Encryption.IsRoot);
@@ -48,7 +53,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         byte[] target, CallToken? call) =>
         AddAsync(cred, parent, name, call, place => SymlinkAsync(cred, place, target, call));
 
-    /// <summary>Creates a link under a name that is stored as it is.</summary>
+    /// <summary>Creates a symbolic link under a name that is already in its stored form.</summary>
     public ValueTask<Outcome<FileAttributes>> SymlinkAsync(in Credentials cred, in StoredPlace place, byte[] target,
         CallToken? call)
     {
@@ -67,7 +72,9 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         return names.CreateAsync(create, call);
     }
 
-    /// <summary>Without the key, the target is the beginning of the stored one.</summary>
+    /// <summary>
+    /// Reads and decrypts a link's target. Without the key, returns the stored target, cut to the plaintext's length.
+    /// </summary>
     public async ValueTask<Outcome<int>> ReadLinkAsync(Credentials cred, FileHandle link, Memory<byte> target,
         CallToken? call)
     {
@@ -124,7 +131,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         pins.Doubt(newParent, newName);
         if (!pins.IsSettled)
         {
-            // The rename stands. The next call tries again.
+            // The rename has happened, so an error here is ignored. The next call settles the pins again.
             _ = await pins.SettleAsync(cred);
         }
         return status;
@@ -167,7 +174,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         Outcome<FileAttributes> added = await stored.UseAsync(cred, parent, name, adds: true, call, add);
         if (!added.Failed)
         {
-            // A new file has nothing below it that programs could reach before the next call settles the pins.
+            // Nothing lies below a new file, so the pins need not be settled before the next call.
             pins.Notice(parent, name, added);
         }
         return marks.Present(added);
@@ -183,7 +190,7 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         }
     }
 
-    /// <summary>The result of a lookup, once the pins know what it has found.</summary>
+    /// <summary>Reports a lookup's result to the pins and keys, and returns it once the pins are settled.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<FileAttributes>> PresentAsync(Credentials cred, FileHandle parent, byte[] name,
         Outcome<FileAttributes> found)
@@ -194,8 +201,9 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
     }
 
     /// <summary>
-    /// The replicas check it too, but would see the new name of a file that is to leave. After EXDEV, mv copies, so a
-    /// move into a plain directory gives EPERM.
+    /// Refuses a link or a move across the boundary of an encrypted directory. The replicas check that too, but the
+    /// request would reveal the file's new name. A move into a plain directory gives EPERM, because after EXDEV mv
+    /// would copy the file as plaintext.
     /// </summary>
     private async ValueTask<Errno> CheckBoundaryAsync(Credentials cred, FileHandle one, FileHandle other, bool moves,
         CallToken? call)
@@ -220,7 +228,10 @@ internal sealed class EncryptedNames(IEntropy entropy, EncryptionMarks marks, Ke
         return Errno.EPERM;
     }
 
-    /// <summary>The directory may have been encrypted since the mount saw it.</summary>
+    /// <summary>
+    /// Ends a lookup in a directory that was believed plain. After ENOKEY, repeats it with the stored name, because the
+    /// directory was encrypted since the mount saw it.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<FileAttributes>> AwaitPlainAsync(ValueTask<Outcome<FileAttributes>> pending,
         Credentials cred, FileHandle parent, byte[] name, CallToken? call)

@@ -18,7 +18,7 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
         {
             return refusal;
         }
-        // An open that is to fail must not truncate.
+        // Check for the key first, so that an open that fails does not truncate the file.
         if ((mode & OpenMode.Truncate) != 0
             && await keys.GetAsync(cred, file, isCurrent: false, call) is { Value: { Mark.Exists: true, Keys: null } })
         {
@@ -68,7 +68,7 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
         }
     }
 
-    /// <summary>Opens an encrypted file for one operation of the mount's own, without the checks of an open.</summary>
+    /// <summary>Opens a file, with its keys, for an internal operation. Skips the checks of an ordinary open.</summary>
     public ValueTask<Outcome<OpenFile>> BorrowAsync(in Credentials cred, FileHandle file, in EncryptionMark mark,
         CallToken? call)
     {
@@ -82,7 +82,7 @@ internal sealed class EncryptedOpens(IEntropy entropy, KeyTable keys, StoredName
     {
         if (!created.Failed && directory.Exists && !created.Value.Mark.SharesKeysWith(directory))
         {
-            // The program would write plaintext to it.
+            // The file is not under its directory's keys, so the program might write plaintext to it.
             files.Release(created.Value);
             return new(Errno.EIO);
         }

@@ -161,8 +161,8 @@ internal sealed class EncryptedRanges(EncryptionMarks marks, WriteBuffer writes,
     }
 
     /// <summary>
-    /// Clears a range of a block. With a truncation the block ends there. Even a block that stays as it is must be a
-    /// condition: another mount may be filling it.
+    /// Zeroes a range of a block; with a truncation, the block ends where the range begins. The block's version is a
+    /// condition even if the block does not change, because another mount may be writing to it.
     /// </summary>
     private async ValueTask<Outcome<FileAttributes>> EditAsync(OpenFile file, ulong index, Range cleared,
         AttributeChange truncation, CallToken? call)

@@ -6,8 +6,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Extended attributes, of which an encrypted file's "user." ones are encrypted. One that is set again moves to the
-/// newest key; in between it has two stored forms, and the later key's counts.
+/// Extended attributes. The "user." attributes of an encrypted file are encrypted. Setting one moves it to the newest
+/// key; meanwhile it has two stored forms, and the one under the later key counts.
 /// </summary>
 internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, KeyTable keys, WriteKeys writeKeys,
     PinnedRoots pins, XattrOperations xattrs)
@@ -22,7 +22,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
             ? xattrs.SetAsync(cred, file, name, change, value, call)
             : SetEncryptedAsync(cred, file, name.ToArray(), change, value.ToArray(), call);
 
-    /// <summary>It leaves out the encrypted ones that this client cannot read.</summary>
+    /// <summary>Lists the names, without the encrypted ones that this client cannot read.</summary>
     public async ValueTask<Outcome<int>> ListAsync(Credentials cred, FileHandle file, Memory<byte> names,
         CallToken? call)
     {
@@ -40,7 +40,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
         {
             return stored.Error;
         }
-        // Listing needs no permission, but an encrypted name is stored with its value, which does.
+        // Listing needs no permission. But an encrypted name is stored in its value, and reading that needs one.
         Credentials capable =
             cred with { Groups = [FileLimits.CapableGroup, .. cred.Groups.Take(FileLimits.MaxGroups - 1)] };
         List<byte[]> shown = [];
@@ -73,7 +73,7 @@ internal sealed class EncryptedXattrs(IEntropy entropy, EncryptionMarks marks, K
         }
         List<byte[]> earlier = stored.Value.FindAll(name => StoredName.KeyOfAttribute(name) is > 0 and var key
             && key < known.Keys!.Count);
-        // The latest form of each counts.
+        // Newest first, so that an attribute with several forms keeps the value of its newest.
         foreach (byte[] name in earlier.OrderByDescending(name => StoredName.KeyOfAttribute(name)))
         {
             Outcome<(byte[] Name, byte[] Value)> plain = await ReadAsync(cred, file, known, name, call);

@@ -5,8 +5,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Tells whether a file is encrypted, and converts attributes for front ends. A mount that has met no encrypted file
-/// sends no request for that. Any cached attributes will do: the replicas refuse what relies on an outdated mark.
+/// Tells whether a file is encrypted, and converts attributes for front ends. Until the mount has seen an encrypted
+/// file, it assumes that uncached files are plain. Even expired attributes suffice, because the replicas refuse an
+/// operation that relies on an outdated mark.
 /// </summary>
 internal sealed class EncryptionMarks(ClientCache cache, InodeReader reader)
 {
@@ -14,13 +15,15 @@ internal sealed class EncryptionMarks(ClientCache cache, InodeReader reader)
 
     public bool IsKnownPlain(FileHandle file) => FindCached(file) is { Exists: false };
 
-    /// <param name="isCurrent">Past the cache, unless that is leased.</param>
+    /// <param name="isCurrent">Uses the cache only if it is leased.</param>
     public ValueTask<Outcome<EncryptionMark>> GetAsync(in Credentials cred, FileHandle file, bool isCurrent,
         CallToken? call) => !isCurrent && FindCached(file) is { } cached ? new(cached) : FetchAsync(cred, file, call);
 
     public void Note(in EncryptionMark mark) => _hasMetAny |= mark.Exists;
 
-    /// <summary>All attributes that leave the mount pass through here.</summary>
+    /// <summary>
+    /// Converts stored attributes to those of the plaintext. All attributes for front ends must pass through here.
+    /// </summary>
     public FileAttributes Present(in FileAttributes stored)
     {
         _hasMetAny |= stored.IsEncrypted;

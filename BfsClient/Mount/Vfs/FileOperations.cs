@@ -26,7 +26,7 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     /// <summary>Counts this mount's completed unlinks and renames; see <see cref="PinAsync"/>.</summary>
     public long Removals => removals.Ended;
 
-    /// <summary>By the credentials that the replicas get.</summary>
+    /// <summary>Whether the caller is in a group, according to the credentials that the replicas get.</summary>
     public bool IsInGroup(in Caller caller, uint group) =>
         group == caller.Gid || credentials.Of(caller).IsInGroup(group);
 
@@ -66,7 +66,9 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
             ? SetAttrOfConflictFileAsync(caller, through, change)
             : encrypted.Ranges.SetAttrAsync(through?.Opener ?? credentials.Of(caller), file, change, caller.Call);
 
-    /// <summary>The kernel knows only the original, so it gets the original's attributes.</summary>
+    /// <summary>
+    /// Changes the conflict file. Returns the original's attributes, because the kernel knows only the original.
+    /// </summary>
     private async ValueTask<Outcome<FileAttributes>> SetAttrOfConflictFileAsync(Caller caller, OpenFile file,
         AttributeChange change)
     {
@@ -81,7 +83,7 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     public ValueTask<Errno> AccessAsync(in Caller caller, FileHandle file, uint mask) =>
         attributes.AccessAsync(credentials.Of(caller), file, mask, caller.Call);
 
-    /// <summary>Length of the target, bytes.</summary>
+    /// <summary>Returns the length of the target in bytes.</summary>
     public ValueTask<Outcome<int>> ReadlinkAsync(in Caller caller, FileHandle link, Memory<byte> target) =>
         encrypted.Names.ReadLinkAsync(credentials.Of(caller), link, target, caller.Call);
 
@@ -214,7 +216,7 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
         file.Mark.Exists ? encrypted.Data.WriteAsync(file, offset, data, keepSetId, appends, mayContinue, call)
             : contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
 
-    /// <summary>Takes dirty pages of a memory map, whose stores have succeeded already.</summary>
+    /// <summary>Writes back dirty pages of a memory map. The program's stores have already succeeded.</summary>
     public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
         file.Mark.Exists ? encrypted.Data.WritePagesAsync(file, offset, data, keepSetId)
             : contents.WriteAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);

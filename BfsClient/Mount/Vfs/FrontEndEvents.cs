@@ -3,7 +3,9 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;
 
-/// <summary>What the file operations post for a front end, which drains the queues that concern its system.</summary>
+/// <summary>
+/// Events that the file operations post for a front end. It drains those queues that matter on its operating system.
+/// </summary>
 internal sealed class FrontEndEvents(EventQueue<Unit> updates)
 {
     /// <inheritdoc cref="CacheUpdater.Updates"/>
@@ -24,6 +26,8 @@ internal sealed class FrontEndEvents(EventQueue<Unit> updates)
     /// <summary>Writes were undone: invalidate these files' pages now, and all others at their next open.</summary>
     public RequestQueue<FileHandle[]> Invalidations { get; } = new();
 
-    /// <summary>For systems whose calls overtake each other: deliver all calls that programs have made.</summary>
+    /// <summary>
+    /// For systems on which calls can overtake each other: deliver all calls that programs have already made.
+    /// </summary>
     public RequestQueue<Unit> CallBarriers { get; } = new();
 }

@@ -6,9 +6,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Tells the replicas which files are open here, so that these survive removal by another mount, and has locks renewed.
-/// The replicas retain a removed file for half a minute, and longer while heartbeats name it; but only while they
-/// believe that another mount has files open.
+/// Tells the replicas which files are open here, so that these survive removal by another mount, and triggers the
+/// renewal of locks. The replicas retain a removed file for half a minute, and longer while heartbeats name it. They do
+/// so only while they believe that another mount has files open.
 /// </summary>
 /// <param name="self">The credentials of heartbeats.</param>
 /// <param name="nowMicros">A monotonic clock.</param>
@@ -29,7 +29,9 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
 
     private bool IsRecent => TimeSpan.FromMicroseconds(nowMicros() - _sentMicros) <= s_interval;
 
-    /// <summary>Waits until the replicas retain removed files for this mount: a round trip after idling.</summary>
+    /// <summary>
+    /// Waits until the replicas retain removed files for this mount. After an idle period, that takes a round trip.
+    /// </summary>
     public ValueTask EnsureAsync()
     {
         Start();
@@ -65,7 +67,7 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
     public async ValueTask SendAsync()
     {
         _inFlight++;
-        // After a long wait it is unknown when the replicas executed it, and heartbeats were skipped.
+        // If the reply took long, we do not know when the heartbeat executed, and we skipped others. Send another.
         if (await SendOpenFilesAsync() == Errno.Ok && !IsRecent)
         {
             await SendOpenFilesAsync();
@@ -87,7 +89,7 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
         if (open.All.Any(NeedsHeartbeats))
         {
             Start();
-            // Also under the delegation: files that others removed before it expire all the same.
+            // Send it under the delegation too: files that other mounts removed before the grant would still expire.
             SendUnlessInFlight();
             work.Start(locks.RenewAllAsync());
         }

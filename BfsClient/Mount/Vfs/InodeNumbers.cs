@@ -13,15 +13,18 @@ internal sealed class InodeNumbers(FileHandle root)
     private const uint Tags = 1 << 21;
     private const ulong SnapshotBit = 1ul << 52;
 
-    /// <summary>Far more than exist at once, so a mount reaches it only after months of browsing new ones.</summary>
+    /// <summary>
+    /// Far more snapshots than can exist at once. A mount reaches this only after months of browsing new ones.
+    /// </summary>
     private const int MaxSnapshots = 1 << 18;
 
     private readonly Dictionary<uint, uint> _tagOfSnapshot = [];
     private readonly HashSet<uint> _usedTags = [];
 
     /// <summary>
-    /// Beside the live files, those of a snapshot need numbers of their own: diff and cp take equal numbers for the
-    /// same file. A snapshot's own mount shows the live numbers, by which backup programs recognize unchanged files.
+    /// On a mount of the live drive, the files of a snapshot get numbers of their own, because diff and cp take equal
+    /// numbers for the same file. A mount of one snapshot shows the live numbers, by which backup programs recognize
+    /// unchanged files.
     /// </summary>
     public ulong Of(FileHandle file) => root.IsOfSnapshot() || !file.IsOfSnapshot()
         ? file.LiveInode() : SnapshotBit | Join(TagOf(file.Generation), file);
@@ -31,7 +34,9 @@ internal sealed class InodeNumbers(FileHandle root)
 
     private static ulong Join(uint tag, FileHandle file) => ((ulong)tag << InodeBits) | file.LiveInode();
 
-    /// <summary>The low bits of the id, so that mounts agree; the next free tag if another snapshot has them.</summary>
+    /// <summary>
+    /// A snapshot's tag: the low bits of its id, so that all mounts agree, or the next free tag if that is taken.
+    /// </summary>
     private uint TagOf(uint snapshot)
     {
         if (_tagOfSnapshot.TryGetValue(snapshot, out uint tag))

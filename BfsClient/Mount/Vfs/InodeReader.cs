@@ -84,7 +84,7 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
         return opened;
     }
 
-    /// <summary>Reads up to <see cref="FileLimits.MaxTransferBytes"/> from the replicas, past the cache.</summary>
+    /// <summary>Reads up to <see cref="FileLimits.MaxTransferBytes"/> from the replicas, bypassing the cache.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<int>> FetchDataAsync(Credentials cred, FileHandle file, ulong offset,
         Memory<byte> destination, CallToken? call)
@@ -97,7 +97,7 @@ internal sealed class InodeReader(RpcClient rpc, OrderedRpc ordered, ClientCache
         return new Outcome<int>(result.Status, result.BodyBytes);
     }
 
-    /// <summary>For a caller that has missed the cache.</summary>
+    /// <summary>Fetches the attributes after a cache miss.</summary>
     /// <param name="isRetry">An earlier reply predated a mutation of this mount.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<FileAttributes>> FetchAttributesAsync(Credentials cred, FileHandle file,

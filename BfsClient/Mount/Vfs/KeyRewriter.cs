@@ -9,8 +9,8 @@ using static BfsCore.FileProtocol.EncryptedBlocks;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Moves what is under earlier keys to the newest, for "bfs rewrite", while it is in use. Modification times stay. Each
-/// step returns how many bytes, names and attributes it has moved.
+/// Re-encrypts data that is under earlier keys with the newest, for "bfs rewrite", while the files are in use.
+/// Modification times do not change. Each step returns how many bytes, names and attributes it has re-encrypted.
 /// </summary>
 internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, WriteKeys writeKeys, LockLeases leases,
     WriteBuffer writes, InodeReader inodes, DirectoryReader directories, ChunkedFileReader reader, BlockReader blocks,
@@ -19,10 +19,12 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Writ
 {
     private const int StepBytes = ChunkWire.WindowBytes;
 
-    /// <summary>A directory's first key rises only after a pass in which nothing has changed.</summary>
+    /// <summary>
+    /// Bounds the passes over a directory. Its first key is raised only after a pass during which it did not change.
+    /// </summary>
     private const int MaxPasses = 4;
 
-    /// <summary>Rewrites a MiB of a stored file, and with the first its attributes.</summary>
+    /// <summary>Rewrites one MiB of a stored file. The first step also rewrites its extended attributes.</summary>
     /// <returns>EBUSY if the file has changed meanwhile, and ENODATA if it is plain.</returns>
     public async ValueTask<Outcome<RewriteStep>> StepFileAsync(OpenFile file, ulong offset, CallToken? call)
     {
@@ -44,7 +46,9 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Writ
             : new RewriteStep(start + StepBytes, moved.Value + bytes.Value, IsBusy: writes.DirtyBytes > 0);
     }
 
-    /// <summary>Rewrites the names and links in a page of a directory, and with the first its attributes.</summary>
+    /// <summary>
+    /// Rewrites the names and links in one page of a directory. The first step also rewrites its extended attributes.
+    /// </summary>
     public async ValueTask<Outcome<RewriteStep>> StepDirectoryAsync(OpenFile directory, ulong cookie, CallToken? call)
     {
         (Credentials cred, FileHandle handle) = (directory.Opener, directory.Handle);
@@ -86,7 +90,7 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Writ
         }
         if (renamed > 0)
         {
-            // Only the owner may set it.
+            // Restore the directory's times. Only its owner may, so an error is ignored.
             _ = await attributes.SetAsync(cred, handle, TimesOf(before.Value), call);
             events.StaleAttributes.Post(handle);
         }
@@ -131,10 +135,10 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Writ
             return new(before.Error, 0);
         }
         byte[] content = new byte[Math.Min(StepBytes, before.Value.SizeBytes - start)];
-        // A map from before the change time was read must not supply the content.
+        // Drop the chunk map, which may be older than the change time that was just read.
         file.Chunks?.Map = null;
         Outcome<int> read = await reader.ReadAsync(file, start, content, readsAhead: false, call);
-        // A later write may be in what was read, and a power failure may undo that.
+        // Check the time again: the content may include a later write, which a power failure could undo.
         Outcome<FileAttributes> after = read.Failed ? read.Error
             : await inodes.OpenAsync(file.Opener, file.Handle, withContent: false, call);
         if (after.Failed || after.Value.CtimeNanos != before.Value.CtimeNanos)
@@ -199,8 +203,8 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Writ
     }
 
     /// <summary>
-    /// A link's target never changes, so a new link takes its name. An exchange shows whether another program has
-    /// replaced the old one meanwhile, and can be undone.
+    /// Replaces a symbolic link by a re-encrypted copy, since a target cannot be changed. The two names are exchanged,
+    /// which shows whether another program has replaced the link meanwhile, and can be undone if so.
     /// </summary>
     private async ValueTask<Errno> ReplaceLinkAsync(Credentials cred, StoredPlace place, FileAttributes link,
         CallToken? call)
@@ -225,7 +229,7 @@ internal sealed class KeyRewriter(MountStackOptions options, KeyTable keys, Writ
         if (status == Errno.Ok
             && (await directories.LookUpAsync(cred, place.Directory, spare, call)).Value.Handle != link.Handle)
         {
-            // Whatever has the spare name then must not be removed.
+            // Another program has replaced the link. Swap back; if that fails, its file must keep the spare name.
             if (await ExchangeAsync() is not Errno.Ok and var failure)
             {
                 return failure;

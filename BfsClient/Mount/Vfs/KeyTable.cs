@@ -8,7 +8,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>What a call has found out about the keys of a file or directory.</summary>
-/// <param name="Tree">Null for a plain file, and for one whose root the mount has not passed.</param>
+/// <param name="Tree">Null for a plain file, and if the mount has not seen the root of the file's encrypted
+/// directory.</param>
 /// <param name="Keys">Null unless the mount may use the file.</param>
 internal readonly record struct FileKeys(EncryptionMark Mark, EncryptedTree? Tree = null, KeyChain? Keys = null);
 
@@ -52,8 +53,8 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
     }
 
     /// <summary>
-    /// A lookup or a listing has shown a file. If that is a locked root which has changed, the mount looks for a new
-    /// grant, so that the root is pinned before any program enters it.
+    /// Takes a file from a lookup or a listing. If it is a locked root that has changed, checks for a new grant, so
+    /// that the root is pinned before any program enters it.
     /// </summary>
     public void Notice(in Credentials cred, in FileAttributes stored)
     {
@@ -66,11 +67,14 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         }
     }
 
-    /// <summary>The program that enters the root gets the error again.</summary>
+    /// <summary>
+    /// Loads a root's keys in the background. Ignores errors, which recur when a program enters the root.
+    /// </summary>
     private async ValueTask VisitAsync(Credentials cred, FileHandle root, EncryptionMark mark) =>
         _ = await GetAsync(cred, root, mark, call: null);
 
-    /// <returns>Null if another directory has the same identifier: its keys must not be taken for this one's.</returns>
+    /// <returns>Null if another encrypted directory has the same keyring identifier, whose keys must not be used for
+    /// this one.</returns>
     private TreeRoot? NoteRoot(FileHandle root, in EncryptionMark mark)
     {
         if (!_trees.TryGetValue(mark.Keyring, out EncryptedTree? tree))
@@ -94,7 +98,7 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
     }
 
     /// <summary>Reads the keyrings that may have changed.</summary>
-    /// <param name="wantedKey">A key that the file is said to need.</param>
+    /// <param name="wantedKey">The number of a key that the file's mark or one of its blocks refers to.</param>
     public async ValueTask<Errno> RefreshAsync(Credentials cred, EncryptedTree tree, FileHandle file, int wantedKey,
         CallToken? call)
     {
@@ -109,7 +113,7 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         // Backwards, because a removed root leaves the list.
         for (int i = tree.LiveRoots.Count - 1; i >= 0; i = Math.Min(i, tree.LiveRoots.Count) - 1)
         {
-            // Copies whose keys differ take no writes, so the removal of one must be noticed at once.
+            // While two live roots have different keys, writes are refused. So check each time whether one was removed.
             bool isBlocked = tree.LiveRoots.Count > 1 && tree.WriteKey is null;
             if ((isBlocked || !IsCurrent(tree.LiveRoots[i], wantedKey))
                 && await LoadAsync(cred, tree, tree.LiveRoots[i], call) is not Errno.Ok and var failure)
@@ -135,7 +139,10 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         return Keyring.Parse(body.AsSpan(0, result.BodyBytes)) is { } keyring ? keyring : Errno.EIO;
     }
 
-    /// <summary>A mount without a grant looks for one after every change.</summary>
+    /// <summary>
+    /// Whether the loaded keyring is still that of a root with these attributes. A locked root is reloaded after every
+    /// change, which may have added a grant.
+    /// </summary>
     private static bool Describes(TreeRoot root, in FileAttributes attributes) =>
         attributes.Encryption.Key == root.KeyCount && (root.IsUnlocked || attributes.CtimeNanos == root.CtimeNanos);
 
@@ -157,7 +164,7 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         return true;
     }
 
-    /// <summary>Reads a keyring that has changed, although it may have as many keys as before.</summary>
+    /// <summary>Reads the keyring again even if its number of keys has not changed.</summary>
     public ValueTask<Errno> ReloadAsync(in Credentials cred, EncryptedTree tree, TreeRoot root, CallToken? call) =>
         LoadAsync(cred, tree, root, call, hasChanged: true);
 
@@ -203,7 +210,10 @@ internal sealed class KeyTable(ClientKey? own, OrderedRpc rpc, ClientCache cache
         return Errno.Ok;
     }
 
-    /// <summary>If a power failure undid a new key, nothing that was written under it could ever be read.</summary>
+    /// <summary>
+    /// Makes the keyring durable, and then unlocks the root. If a power failure undid a new key, nothing written under
+    /// it could ever be read.
+    /// </summary>
     /// <returns>EAGAIN if the keyring has other keys by now.</returns>
     public async ValueTask<Errno> UnlockDurablyAsync(Credentials cred, EncryptedTree tree, TreeRoot root, KeyChain keys,
         CallToken? call)

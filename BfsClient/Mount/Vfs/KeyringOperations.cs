@@ -15,7 +15,7 @@ internal sealed record EncryptionStatus(EncryptionMark Mark, bool IsUnlocked, Ke
     bool IsImpostor);
 
 /// <summary>
-/// Changes the keyrings of encrypted directories, for "bfs encryption". No directory's key leaves the mount. Each call
+/// Changes the keyrings of encrypted directories, for "bfs encryption". Directory keys never leave the mount. Each call
 /// gives ENODATA for a directory that is not a root, and ENOKEY if the mount lacks its keys.
 /// </summary>
 internal sealed class KeyringOperations(MountStackOptions options, RpcClient rpc, KeyTable keys, WriteKeys writeKeys,
@@ -71,7 +71,8 @@ internal sealed class KeyringOperations(MountStackOptions options, RpcClient rpc
     }
 
     /// <summary>Starts a new key, which former clients do not get.</summary>
-    /// <param name="serial">Of the keyring that the caller has chosen from; EAGAIN if it has changed since.</param>
+    /// <param name="serial">The serial number of the keyring that the caller has seen; EAGAIN if it has changed
+    /// since.</param>
     /// <param name="revoked">The fingerprints of further clients that do not get it.</param>
     /// <param name="recoveryPublicKey">Replaces the recovery key, unless it is null.</param>
     /// <returns>EACCES unless this mount's client keeps a grant, and EMLINK if the keyring is full.</returns>
@@ -109,7 +110,7 @@ internal sealed class KeyringOperations(MountStackOptions options, RpcClient rpc
     }
 
     /// <summary>
-    /// Unlocks, and so pins, every directory for which this mount's client has a grant. It skips those that it cannot.
+    /// Unlocks, and so pins, every directory for which this mount's client has a grant. Skips those that fail.
     /// </summary>
     /// <param name="renews">Also starts a new key wherever a former client has the present one.</param>
     public async ValueTask<Errno> VisitGrantedAsync(Credentials cred, bool renews, CallToken? call)
@@ -140,7 +141,8 @@ internal sealed class KeyringOperations(MountStackOptions options, RpcClient rpc
     }
 
     /// <summary>Gives this mount the keys, and its client a grant if it can.</summary>
-    /// <returns>The status of the grant; it fails with ENOKEY if the recovery key is another directory's.</returns>
+    /// <returns>The status of the grant. The call itself fails with ENOKEY if the recovery key is another
+    /// directory's.</returns>
     public async ValueTask<Outcome<Errno>> UnlockAsync(Credentials cred, FileHandle directory, RecoveryKey recovery,
         CallToken? call)
     {
@@ -178,8 +180,8 @@ internal sealed class KeyringOperations(MountStackOptions options, RpcClient rpc
         {
             return Errno.EMLINK;
         }
-        // The replicas see even a grant that they refuse. They refuse the present keyring with EAGAIN only if the
-        // caller may change it.
+        // The replicas would see the grant even if they refused it. So first test the permission by sending the
+        // unchanged keyring, which gives EAGAIN only if the caller may change it.
         Errno permission = await SetAsync(keyring);
         return permission is not (Errno.Ok or Errno.EAGAIN) ? permission
             : await SetAsync(keyring.WithGrant(chain, publicKey));

@@ -35,7 +35,8 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
         {
             return new(Errno.Ok);
         }
-        // A program that mutates the directory while it lists will invalidate the next page too: fetch no surplus.
+        // A program that changes the directory while listing it will invalidate the next page too, so fetch only what
+        // it has asked for.
         int bytes = continues && cookie != 0 ? Math.Clamp(wantedBytes, MinPageBytes, MaxPageBytes) : MaxPageBytes;
         return FetchPageAsync(directory, cookie, bytes, call);
     }
@@ -74,8 +75,8 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
         TryPeekEntry(directory, out DirectoryEntry entry) ? entry.Attributes : null;
 
     /// <summary>
-    /// A directory that was removed while it is open is empty, as on local file systems. That of a deleted snapshot is
-    /// not: a backup would seem complete.
+    /// Fetches a page. A directory that was removed while open lists as empty, as on local file systems. A directory of
+    /// a deleted snapshot gives ESTALE instead, or a backup would seem complete.
     /// </summary>
     private async ValueTask<Errno> FetchPageAsync(OpenFile directory, ulong cookie, int bytes, CallToken? call)
     {

@@ -7,7 +7,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// The locks of fcntl(2), flock(2) and Windows. It arbitrates between Linux's programs on this machine;
+/// The locks of fcntl(2), flock(2) and Windows. On Linux it arbitrates between this machine's programs;
 /// <see cref="LockLeases"/> has the replicas arbitrate between machines.
 /// </summary>
 internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases leases, LockRenewer renewer,
@@ -17,8 +17,8 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
     private const int MaxUncontended = 16_384;
 
     /// <summary>
-    /// Files that no other mount can have locked, with the epoch of the delegation for which that holds. Windows locks
-    /// a file at every open, so this outlasts the close.
+    /// Files that no other mount can have locked, each with the delegation epoch for which that is true. Entries
+    /// outlast the close, because Windows locks a file at every open.
     /// </summary>
     private readonly Dictionary<FileHandle, long> _uncontended = [];
 
@@ -31,7 +31,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         }
         OpenInode inode = file.Inode;
         LockedFile locked = BeginLocking(file);
-        // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
+        // Programs use alarms to end waits. But no signal ends a call that releases a lock, which cannot be undone.
         call?.EndsWithSignal = waits && !locked.Locks.IsWeakenedBy(wanted);
         if (wanted.Kind == LockKind.None)
         {
@@ -56,7 +56,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
             }
             if (status == Errno.ELOCKLOST)
             {
-                // A program that extends a lost record lock would act on what it read under it.
+                // The owner of a lost record lock gets EIO, or it would act on data that it read under that lock.
                 status = holds ? Errno.EIO : Errno.EAGAIN;
             }
             if (status == Errno.Ok)
@@ -67,7 +67,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
             {
                 return status;
             }
-            // A signal ends the wait but not an attempt: under frequent signals none would ever succeed.
+            // Signals are checked only between attempts. Otherwise frequent signals would let no attempt succeed.
             if (call is { Signalled: true })
             {
                 return Errno.EINTR;
@@ -85,7 +85,8 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
     /// Replaces an owner's locks by a superset or a subset of them, for a front end that arbitrates between its own
     /// programs. The locks end with the open file at the latest.
     /// </summary>
-    /// <returns>EAGAIN if another mount's conflict; ELOCKLOST if this mount's locks on the file are lost.</returns>
+    /// <returns>EAGAIN if another mount's lock conflicts; ELOCKLOST if this mount's locks on the file are
+    /// lost.</returns>
     public async ValueTask<Errno> ReplaceAsync(OpenFile file, ulong owner, IReadOnlyList<FileLock> wanted)
     {
         OpenInode inode = file.Inode;
@@ -242,7 +243,9 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         }
     }
 
-    /// <summary>close(2) returns before the file's release arrives, which frees its locks.</summary>
+    /// <summary>
+    /// Waits for the releases of closed files, which free their locks. close(2) returns before they arrive.
+    /// </summary>
     private async ValueTask AwaitReleasesAsync(OpenFile file)
     {
         if (file.Inode.Locked is { } locked && locked.MayBeReleasedBeside(file))
@@ -265,7 +268,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
 
     private async ValueTask<Errno> ReduceAsync(OpenInode inode, ProgramLocks next)
     {
-        // The next holder must see what was written. Also under the delegation, whose return waits for no writes.
+        // The next holder must see the writes. Flush under the delegation too, as its return does not wait for writes.
         await writes.FlushAsync(inode);
         bool wasLost = inode.Locked!.IsLost;
         Errno status = await leases.ReleaseAsync(inode, next);
@@ -308,7 +311,8 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         ProgramLocks before = locked.Locks;
         if (locked.DirtyPagesCtimeNanos != 0 && !leases.AreLocal(inode))
         {
-            // A new lock would make the dirty pages' token valid again, whoever has locked the file in between.
+            // Write dirty pages first. A new lock would make their token valid again, even if another mount has locked
+            // the file in between.
             await frontEnd.PageWriteBacks.PostAsync(inode.Handle);
         }
         if (weakens || !leases.AreLocal(inode))
@@ -322,7 +326,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         }
         if (call is { Interrupted: true } && !weakens)
         {
-            // The program got EINTR. Undone before the next request, which may be this call restarted.
+            // The program got EINTR, so undo the lock before the next request, which may be the restarted call.
             await leases.ReleaseAsync(inode, before);
             return Errno.EINTR;
         }
@@ -336,7 +340,10 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
         return Errno.Ok;
     }
 
-    /// <summary>The call of a killed process can outlast its file, and is then the inode's last use.</summary>
+    /// <summary>
+    /// Ends a request. If a killed process's call has outlasted its open file, this is the inode's last use, so it
+    /// sends the locks and drops the inode.
+    /// </summary>
     private void EndRequest(OpenInode inode)
     {
         inode.Locked!.Requests.Exit();

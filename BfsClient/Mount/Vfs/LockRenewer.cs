@@ -10,12 +10,14 @@ namespace BfsClient.Mount.Vfs;
 internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenInodeTable open, FrontEndEvents frontEnd,
     BackgroundWork work, Action<TimeSpan, Action> after)
 {
-    /// <summary>Renewals in flight: one by one, thousands would outlast their leases on a slow network.</summary>
+    /// <summary>
+    /// How many renewals are in flight. Sent one by one on a slow network, thousands of locks would expire.
+    /// </summary>
     private const int MaxRenewals = 16;
 
     /// <summary>
-    /// How long a lock that was granted under the delegation stays unsent. Until then it ends with the delegation,
-    /// which a stalled mount loses far sooner than a lease.
+    /// How long a lock that was granted under the delegation stays unsent. Until it is sent it ends with the
+    /// delegation, which a stalled mount loses far sooner than a lock at the replicas.
     /// </summary>
     private static readonly TimeSpan s_maxUnsentTime = TimeSpan.FromSeconds(1);
 
@@ -32,7 +34,10 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         }
     }
 
-    /// <summary>Other mounts are about to use the drive, and may lock what was unlocked under the delegation.</summary>
+    /// <summary>
+    /// Flushes the locked files and sends their locks, because other mounts may lock them once the delegation is
+    /// returned.
+    /// </summary>
     public async ValueTask PrepareDelegationReturnAsync()
     {
         leases.NoteDelegationReturn();
@@ -40,7 +45,7 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         {
             inode.Locked?.IsDelegated = false;
         }
-        // Writes to other files may be waiting for a mount that waits for this return.
+        // Flush only covered files: writes to others may be waiting for a mount that waits for this return.
         foreach (OpenInode inode in open.All.Where(n => n.Locked is not null && leases.Covers(n.Handle)).ToArray())
         {
             if (inode.TakeDeferredWriteBack())
@@ -82,7 +87,7 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
 
     private async ValueTask RenewAsync(OpenInode inode, List<OpenInode> inDoubt)
     {
-        // The release of a file's last lock is not sent from here: it has to follow the pages of memory maps.
+        // Do not send the release of a file's last lock from here: pages of memory maps must be written back first.
         if (!await leases.TryRenewAsync(inode) && inode.Locked!.Locks.Held.Count > 0)
         {
             inDoubt.Add(inode);

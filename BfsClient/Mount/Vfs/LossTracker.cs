@@ -6,9 +6,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Tells programs and the kernel of acknowledged mutations that did not reach their file. Those in a conflict file are
-/// no error. Those that are not on the drive at all give EIO: programs that have the file open get it from their next
-/// close and fsync; otherwise the next one that syncs the file or opens it for writing does.
+/// Tells programs and the kernel of acknowledged mutations that did not reach their file. A mutation that went to a
+/// conflict file is not an error. One that is not on the drive at all gives EIO: at the next close and fsync of each
+/// program that has the file open, or else to the next program that syncs the file or opens it for writing.
 /// </summary>
 internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontEndEvents frontEnd, BackgroundWork work)
 {
@@ -70,7 +70,7 @@ internal sealed class LossTracker(InodeTable cached, OpenInodeTable open, FrontE
         }
     }
 
-    /// <summary>The kernel's pages of a file have writes that the file has not got.</summary>
+    /// <summary>Invalidates the kernel's pages of a file, because they hold writes that did not reach it.</summary>
     public void InvalidatePages(FileHandle file) => work.Start(frontEnd.Invalidations.PostAsync([file]));
 
     private async ValueTask DropPagesAsync(OpenInode inode, FileHandle conflictFile)

@@ -6,8 +6,8 @@ namespace BfsClient.Mount.Vfs;
 internal static class MappedPages
 {
     /// <summary>
-    /// A page that the system has read since a conflict has the original's content. In the conflict file it would
-    /// replace this mount's version, so it goes to the original.
+    /// Writes dirty pages. After a conflict, a page that the system has read since then goes to the original file: it
+    /// has the original's content, and would overwrite this mount's version in the conflict file.
     /// </summary>
     public static ValueTask<Errno> WriteAsync(FileOperations files, OpenFile file, ulong offset,
         ReadOnlySpan<byte> data, int pageBytes, bool keepSetId)

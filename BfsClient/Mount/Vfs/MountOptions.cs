@@ -58,7 +58,7 @@ internal sealed record MountOptions
     /// <summary>The name of the snapshot that is mounted instead of the live drive.</summary>
     internal string? Snapshot { get; init; }
 
-    /// <summary>The directory that is mounted, below the highest that the client sees; empty for that one.</summary>
+    /// <summary>The directory that is mounted, relative to the client's root; empty for that root.</summary>
     internal string Subdirectory { get; init; } = "";
 
     /// <summary>Overrides the log level of the command line and the environment.</summary>

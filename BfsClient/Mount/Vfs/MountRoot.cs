@@ -4,8 +4,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// The directory that is mounted, of the live drive or of a snapshot. That of a subdirectory's mount is whichever has
-/// its path: front ends await <see cref="RefreshAsync"/> before they resolve a path from it.
+/// The directory that is mounted, of the live drive or of a snapshot. A mount of a subdirectory follows its path, even
+/// if another directory takes that path. So front ends await <see cref="RefreshAsync"/> before they resolve a path from
+/// it.
 /// </summary>
 internal sealed class MountRoot(FileHandle handle)
 {
@@ -47,7 +48,7 @@ internal sealed class MountRoot(FileHandle handle)
         }
     }
 
-    /// <summary>Follows the path again, unless that is <see cref="IsCurrent"/>. Callers share one walk.</summary>
+    /// <summary>Looks up the path again, unless <see cref="IsCurrent"/>. Concurrent callers share one walk.</summary>
     public ValueTask RefreshAsync() => IsCurrent ? default : _refreshed?.WaitAsync() ?? WalkAsync();
 
     private async ValueTask WalkAsync()

@@ -13,7 +13,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
     DirectoryReader directories, EncryptionMarks marks, KeyTable keys, PinnedRoots pins, StoredNames names,
     Credentials self, MountStackOptions options, Action<TimeSpan, Action> after)
 {
-    /// <summary>How often an ephemeral client shows within its silence that it is alive.</summary>
+    /// <summary>How many keep-alives an ephemeral client sends within its allowed time of silence.</summary>
     private const int SignsOfLife = 4;
 
     private readonly BackgroundWork _work = new();
@@ -46,7 +46,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         return status;
     }
 
-    /// <summary>Frees what this client's earlier session has held, and has the session noted.</summary>
+    /// <summary>Frees what this client's earlier session held, and registers the new session.</summary>
     private async ValueTask<Errno> ReclaimAsync()
     {
         Errno status;
@@ -76,7 +76,9 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         return Errno.Ok;
     }
 
-    /// <summary>The mount keeps its directory while there is none at the path, or only an impostor.</summary>
+    /// <summary>
+    /// Looks up the mounted path again. If nothing or an impostor is there, keeps the current directory.
+    /// </summary>
     private async ValueTask<FileHandle> FindAgainAsync() =>
         await FindAsync(FileHandle.Root) is { Failed: false } found ? found.Value : Root;
 
@@ -101,7 +103,9 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         return new WireReader(body).Attributes().Handle;
     }
 
-    /// <summary>Follows no symbolic link: its target would be a path of this machine.</summary>
+    /// <summary>
+    /// Walks down to the subdirectory. Follows no symbolic link, whose target would be a path on this machine.
+    /// </summary>
     private async ValueTask<Outcome<FileHandle>> DescendAsync(FileHandle at)
     {
         // No name may be sent before it is known whether the drive's root is encrypted.
@@ -139,13 +143,13 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
     /// <summary>Unlocks a root, so that it is pinned before anything can replace it.</summary>
     private async ValueTask<Errno> EnterAsync(FileHandle directory, EncryptionMark mark)
     {
-        // Programs get the error again.
+        // Ignore the error, which recurs when a program uses the directory.
         _ = await keys.GetAsync(self, directory, mark, call: null);
         Errno status = await pins.CheckAsync(self, directory);
         return status == Errno.ENOKEY ? Errno.EXDEV : status;
     }
 
-    /// <summary>Any ordered request counts, whatever its result.</summary>
+    /// <summary>Sends keep-alives. Any ordered request counts as one, whatever its result.</summary>
     private async ValueTask StayAliveAsync()
     {
         OpBuffer buffer = rpc.Rent();
@@ -155,7 +159,9 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             () => _work.Start(StayAliveAsync()));
     }
 
-    /// <summary>It starts no session, which would keep other mounts from holding the whole drive.</summary>
+    /// <summary>
+    /// Finds the snapshot to mount. Starts no session, as that would keep other mounts from holding the whole drive.
+    /// </summary>
     private async ValueTask<Errno> FindSnapshotAsync(string name)
     {
         Outcome<FileAttributes> found =
@@ -170,7 +176,9 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
         return await syncer.SyncAsync(self, Root);
     }
 
-    /// <summary>Unless the replicas squash this client's root, the cache can serve root by the files' modes.</summary>
+    /// <summary>
+    /// Tests whether the replicas squash this client's root. If not, the cache can check root's access by file modes.
+    /// </summary>
     private async ValueTask ProbeRootSquashAsync()
     {
         Credentials root = new(0, 0, []);

@@ -9,7 +9,7 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// The layers of one mount below its front end, constructed bottom up: a component is given only earlier ones. They get
-/// time only from here, so that the simulator runs the same code as a relay.
+/// their clock and timers only from here, so that the simulator runs the same code as a relay.
 /// </summary>
 internal sealed class MountStack
 {
@@ -31,7 +31,7 @@ internal sealed class MountStack
     {
         if (options.Snapshot is not null)
         {
-            // It changes nothing, so it has nothing to predict or to lose.
+            // A snapshot's mount changes nothing, so it needs no delegation.
             SnapshotLease lease = new(invoker, nowMicros);
             invoker = lease;
             options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false };
@@ -200,7 +200,7 @@ internal sealed class MountStack
     public async ValueTask<Errno> StartAsync()
     {
         Errno status = await _session.StartAsync();
-        // Delivered later, they would overwrite what this mount does.
+        // Saved changes must be delivered now. Later they would overwrite this mount's changes.
         if (status == Errno.Ok && _isLive && !await _queue.OpenAsync())
         {
             return Errno.EAGAIN;

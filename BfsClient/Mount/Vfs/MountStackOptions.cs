@@ -64,7 +64,7 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>For keys, salts and nonces.</summary>
     public IEntropy Entropy { get; init; } = new SystemEntropy();
 
-    /// <summary>The kernel refuses changes, but passes ioctls on.</summary>
+    /// <summary>The mount is read-only. The kernel then refuses changes, but still passes ioctls on.</summary>
     public bool IsReadOnly { get; init; }
 
     /// <summary>After this the mount gives up reading or storing a chunk; 0: never.</summary>

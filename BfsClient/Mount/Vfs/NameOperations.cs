@@ -44,7 +44,10 @@ internal sealed class NameOperations(MountStackOptions options, ClientCache cach
         return UnlinkAsync(rename, spared, call);
     }
 
-    /// <summary>A wrong expectation costs one more operation, which releases the orphan.</summary>
+    /// <summary>
+    /// The files that a removal must retain, and the file that the name is expected to lead to. A wrong expectation
+    /// costs one more operation, which releases the orphan.
+    /// </summary>
     private FilesInUse Spare(FileHandle parent, ReadOnlySpan<byte> name, FileHandle seen)
     {
         if (!options.HasVersion8())
@@ -54,7 +57,9 @@ internal sealed class NameOperations(MountStackOptions options, ClientCache cach
         return new(open.Handles, cache.Inodes.TryFindName(parent, name, out FileHandle cached) ? cached : seen);
     }
 
-    /// <summary>For mutations that may remove an inode's last name. It is an orphan while it is open here.</summary>
+    /// <summary>
+    /// Runs a mutation that may remove an inode's last name. Such an inode is an orphan while it is open here.
+    /// </summary>
     private async ValueTask<Errno> UnlinkAsync(Mutation mutation, FilesInUse spared, CallToken? call)
     {
         Errno status = await removals.TrackAsync(mutator.MutateAsync(mutation, call), spared);

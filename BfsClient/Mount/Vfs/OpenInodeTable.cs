@@ -67,7 +67,7 @@ internal sealed class OpenInodeTable(InodeTable cached, Mutator mutator, FrontEn
         }
     }
 
-    /// <summary>The kernel does not know that a mutation has cleared the file's setuid or setgid bit.</summary>
+    /// <summary>Tells the kernel if a mutation has cleared the file's setuid or setgid bit.</summary>
     public void ReportSetIdChange(OpenInode inode, uint before)
     {
         if (inode.SetId != before && inode.OpenCount > 0)

@@ -16,7 +16,7 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     {
         if (file.IsOfSnapshot())
         {
-            // No heartbeat retains a snapshot.
+            // Files of a snapshot need no heartbeat, which could not retain them anyway.
             return (mode & (OpenMode.Write | OpenMode.ReadWrite | OpenMode.Truncate)) != 0 ? Errno.EROFS
                 : await OpenNowAsync(files.Add(cred, file, mode), call);
         }
@@ -36,8 +36,8 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     }
 
     /// <summary>
-    /// The kernel may have a dentry for a directory that another mount has removed. The first page of the listing,
-    /// which is needed next anyway, shows that.
+    /// Opens a directory and checks that it exists, since the kernel may have a dentry for one that another mount has
+    /// removed. The check fetches the listing's first page, which is needed next anyway.
     /// </summary>
     public async ValueTask<Outcome<OpenFile>> OpenDirectoryAsync(Credentials cred, FileHandle directory,
         CallToken? call)

@@ -9,14 +9,16 @@ using static BfsCore.FileProtocol.EncryptedBlocks;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Applies patches to the blocks of encrypted files, and writes those on condition that no other mount has changed them
-/// (docs/internals/encryption.md, "Writing"). An attempt fails only if another mount's succeeds.
+/// Applies patches to the blocks of encrypted files, and writes the blocks on condition that no other mount has changed
+/// them (docs/internals/encryption.md, "Writing"). An attempt is refused only if another mount's write has succeeded.
 /// </summary>
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
 internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, BlockReader blocks,
     Action<TimeSpan, Action> after) : IPatchWriter
 {
-    /// <summary>After so many refusals it is probably another mount's turn, which may last.</summary>
+    /// <summary>
+    /// After this many refusals another mount probably has the turn on this file, so attempts are spaced out.
+    /// </summary>
     private const int ConflictsBeforePause = 4;
 
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(5);
@@ -58,7 +60,8 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
                 write.IsDurable = attempt.IsDurable;
                 return status;
             }
-            // Within a Changes the refusal has no body. Any other size will do then, and the next one has.
+            // A refusal within a batch does not contain the current block. Guess size 0: if that is wrong, the next
+            // refusal has the real size and block.
             conflict = update.Conflict ?? new KnownBlock(SizeBytes: 0, CtimeNanos: 0, Index: 0, Block: null);
         }
     }
@@ -76,7 +79,9 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
 
     private static bool Touches(WritePiece piece, ulong index) => piece.Overlaps(index * StoredBytes, StoredBytes);
 
-    /// <summary>The last piece with the whole block, which makes earlier ones void; -1 if there is none.</summary>
+    /// <summary>
+    /// The index of the last piece that replaces the whole block, and so overrides earlier pieces; -1 if there is none.
+    /// </summary>
     private static int LastWhole(WriteBundle bundle, ulong index) =>
         bundle.Pieces.FindLastIndex(piece => !piece.IsPatch && Touches(piece, index));
 
@@ -154,10 +159,9 @@ internal sealed class PatchWriter(CacheUpdater updater, LockLeases leases, Block
         return Errno.Ok;
     }
 
-    /// <summary>Makes a block a condition of the update.</summary>
-    /// <returns>
-    /// The length of its ciphertext. Zeros after that may have been cut off since, without a new version.
-    /// </returns>
+    /// <summary>Decrypts the block that a patch builds on, and makes its version a condition of the update.</summary>
+    /// <returns>The length of its ciphertext. That excludes trailing zeros, which a truncation can remove without
+    /// changing the version.</returns>
     private async ValueTask<Outcome<int>> DecryptBaseAsync(OpenFile file, ulong index, Outcome<BaseBlock> found,
         BlockUpdate update, byte[] plain)
     {

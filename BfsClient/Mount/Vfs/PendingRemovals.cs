@@ -5,8 +5,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// This mount's unlinks and renames that are in flight. One may free a file that was not in use when it was sent, so
-/// that file is safe only once it has ended.
+/// This mount's unlinks and renames that are in flight. Each may free a file that was not in use when it was sent, so
+/// such a file is safe to open only after it has ended.
 /// </summary>
 internal sealed class PendingRemovals
 {
@@ -36,7 +36,7 @@ internal sealed class PendingRemovals
         return removal;
     }
 
-    /// <summary>Waits for those in flight now that may free the file, not for later ones.</summary>
+    /// <summary>Waits for the removals now in flight that may free the file, but not for later ones.</summary>
     public async ValueTask WaitAsync(FileHandle file)
     {
         foreach ((FilesInUse spared, Latch end) in _inFlight.ToArray())

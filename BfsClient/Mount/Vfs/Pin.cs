@@ -7,11 +7,11 @@ namespace BfsClient.Mount.Vfs;
 /// <summary>What a machine remembers of an encrypted directory whose key it has used.</summary>
 /// <param name="Path">From the drive's root, without a leading slash. Each character stands for one byte.</param>
 /// <param name="Identity">In hexadecimal.</param>
-/// <param name="Keys">How many its keyring had.</param>
+/// <param name="Keys">How many keys its keyring had.</param>
 /// <param name="History">The SHA-256 of that keyring's history, in hexadecimal.</param>
 internal sealed record Pin(string Path, string Identity, int Keys, string History)
 {
-    /// <summary>For people, with a leading slash.</summary>
+    /// <summary>The path for messages, with a leading slash.</summary>
     public string PathText => PrintableName.OfPath(Encoding.Latin1.GetBytes(Path));
 
     public static Pin Of(string path, in EncryptionMark root, KeyringLayout keyring) =>
@@ -19,7 +19,7 @@ internal sealed record Pin(string Path, string Identity, int Keys, string Histor
 
     public static string PathOf(ReadOnlySpan<byte> bytes) => Encoding.Latin1.GetString(bytes);
 
-    /// <summary>Whether its path is another one, or lies below that.</summary>
+    /// <summary>Whether the pinned path equals the given path, or lies below it.</summary>
     public bool IsWithin(string path) => NamesBelow(path) is not null;
 
     /// <returns>Null unless it <see cref="IsWithin"/> that path.</returns>
@@ -32,21 +32,23 @@ internal sealed record Pin(string Path, string Identity, int Keys, string Histor
 
     public bool Names(in EncryptionMark mark) => mark.IsRoot && Convert.ToHexStringLower(mark.Identity()) == Identity;
 
-    /// <summary>Whether a keyring has all the keys that were seen. Equal numbers of keys would not show that.</summary>
+    /// <summary>
+    /// Whether a keyring still has all the keys that were pinned. Comparing the numbers of keys would not prove that.
+    /// </summary>
     public bool IsContinuedBy(KeyringLayout keyring) =>
         keyring.Keys >= Keys && DigestOf(keyring.HistoryOf(Keys)) == History;
 
     private static string DigestOf(ReadOnlySpan<byte> history) => Convert.ToHexStringLower(SHA256.HashData(history));
 }
 
-/// <summary>Where a machine's pins outlast its mounts. All methods may throw an <see cref="IOException"/>.</summary>
+/// <summary>Persistent storage for a machine's pins. All methods may throw an <see cref="IOException"/>.</summary>
 internal interface IPinStore
 {
     List<Pin> Read();
 
     Pin? Find(string path);
 
-    /// <summary>Replaces the pin of its path. That is durable when it returns.</summary>
+    /// <summary>Replaces the pin with the same path, and returns when the new one is durable.</summary>
     void Write(Pin pin);
 
     void Remove(string path);

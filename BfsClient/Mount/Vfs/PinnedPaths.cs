@@ -5,7 +5,7 @@ namespace BfsClient.Mount.Vfs;
 /// <summary>A name on the path of a pin.</summary>
 internal readonly record struct PinnedName(FileHandle Directory, string Name);
 
-/// <summary>The file that has a <see cref="PinnedName"/>; the default if there is none.</summary>
+/// <summary>The file that a <see cref="PinnedName"/> leads to; the default if there is none.</summary>
 /// <param name="Type">Of <see cref="ModeBits.TypeMask"/>.</param>
 internal readonly record struct Occupant(FileHandle Handle, uint Type, EncryptionMark Mark)
 {
@@ -28,8 +28,11 @@ internal sealed class PinnedPaths
     /// <summary>The names that must be looked up.</summary>
     public PinnedName[] Doubted => [.. _doubted];
 
-    /// <summary>Follows a path as far as it has plain directories. Names that are not known become doubted.</summary>
-    /// <param name="isAtEnd">The result has the whole path.</param>
+    /// <summary>
+    /// Follows a path through plain directories, and returns the last file reached. Unknown names are added to
+    /// <see cref="Doubted"/>.
+    /// </summary>
+    /// <param name="isAtEnd">The whole path was followed.</param>
     /// <param name="place">The name of the result; the default for the top.</param>
     public Occupant Follow(string[] names, out bool isAtEnd, out PinnedName place)
     {
@@ -53,7 +56,7 @@ internal sealed class PinnedPaths
         return at;
     }
 
-    /// <summary>Takes any name that the mount has found, or has not.</summary>
+    /// <summary>Takes the result of any lookup, whether or not the name exists.</summary>
     /// <returns>Whether a path may lead elsewhere now.</returns>
     public bool Notice(FileHandle directory, ReadOnlySpan<byte> name, in Occupant found)
     {
@@ -64,7 +67,7 @@ internal sealed class PinnedPaths
             Settle(place, found);
             return hasChanged;
         }
-        // A directory has one name, so it was moved.
+        // A directory has only one name, so one that was on a pinned path has been moved.
         if (found.Type == ModeBits.Directory && _places.Count > 0 && !StoredNames.LeadsOut(directory, name)
             && _places.Remove(found.Handle, out PinnedName former))
         {
@@ -104,7 +107,7 @@ internal sealed class PinnedPaths
         return true;
     }
 
-    /// <summary>The name of a directory, if that is on a path.</summary>
+    /// <summary>Schedules a lookup of a directory's name, if that is on a pinned path.</summary>
     public void DoubtNameOf(FileHandle directory)
     {
         if (_places.TryGetValue(directory, out PinnedName place))
@@ -113,7 +116,7 @@ internal sealed class PinnedPaths
         }
     }
 
-    /// <summary>The names on one path, as far as they are known.</summary>
+    /// <summary>Schedules lookups of the known names on one path.</summary>
     public void DoubtPath(string[] names)
     {
         FileHandle at = Top.Handle;

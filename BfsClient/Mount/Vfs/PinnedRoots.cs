@@ -23,7 +23,7 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     private readonly PinnedPaths _paths = new();
     private readonly Dictionary<FileHandle, (EncryptionMark Mark, Keyring Keyring)> _unlocked = [];
 
-    // The roots that are at the path of a pin, and those whose path was searched since something has moved.
+    // The roots that are at the path of a pin, and those whose path has been searched for since the last move.
     private readonly Dictionary<FileHandle, Pin> _located = [];
     private readonly HashSet<FileHandle> _searched = [];
     private readonly HashSet<FileHandle> _impostors = [];
@@ -31,10 +31,10 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     // The last name of each pin's path.
     private readonly Dictionary<PinnedName, Pin> _ends = [];
 
-    // An impostor, or the default for a vacant path.
+    // What has been warned of: an impostor and its path, or the default handle and a vacant path.
     private readonly HashSet<(FileHandle File, string Path)> _reported = [];
 
-    // The pins that the store has not taken.
+    // The pins that could not be written to the store.
     private readonly List<Pin> _unstored = [];
     private List<Pin> _pins = store.Read();
     private Latch? _settling;
@@ -50,14 +50,16 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     /// <summary>Whether a root is at the path of its pin.</summary>
     public bool HasPinned(FileHandle root) => _located.ContainsKey(root);
 
-    /// <summary>Whether programs may reach an encrypted directory through one below the client's top.</summary>
+    /// <summary>
+    /// Whether programs may reach an encrypted directory from this subdirectory of the client's root.
+    /// </summary>
     public bool HasRootWithin(string subdirectory)
     {
         string path = $"{_top}/{Pin.PathOf(Encoding.UTF8.GetBytes(subdirectory))}";
         return _located.Values.Any(pin => pin.IsWithin(path)) || _unlocked.Keys.Except(_located.Keys).Any();
     }
 
-    /// <summary>The drive's root, or the directory that the client is confined to.</summary>
+    /// <summary>Records the drive's root, or the directory that the client is confined to.</summary>
     public void NoticeTop(FileHandle top, in EncryptionMark mark)
     {
         _paths.Top = new Occupant(top, ModeBits.Directory, mark);
@@ -89,7 +91,9 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
     public ValueTask<Errno> CheckAsync(in Credentials cred, FileHandle file) =>
         Trusts(file) ? new(Errno.Ok) : CheckAgainAsync(cred, file);
 
-    /// <summary>Before a regular file is created. "cp FILE DIR" makes one if DIR has vanished.</summary>
+    /// <summary>
+    /// Checks the name of a new regular file. "cp FILE DIR" creates one named DIR if that directory has vanished.
+    /// </summary>
     /// <returns>ENOKEY if it would take the place of a root.</returns>
     public ValueTask<Errno> CheckNewFileAsync(in Credentials cred, FileHandle directory, ReadOnlySpan<byte> name) =>
         _paths.Watched(directory, name) is { } place && _ends.ContainsKey(place) ? CheckEndAsync(cred, place)
@@ -111,7 +115,9 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         return SettleAsync(cred);
     }
 
-    /// <summary>A person has encrypted a directory here, which replaces whatever was pinned at or below it.</summary>
+    /// <summary>
+    /// The user has encrypted a directory through this mount. Removes the pins at and below its path.
+    /// </summary>
     public async ValueTask ReplaceAsync(Credentials cred, FileHandle root)
     {
         if (await FindPathAsync(cred, root) is { Failed: false } path)
@@ -147,7 +153,7 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
         }
     }
 
-    /// <summary>An impostor may have been moved away or accepted since it was found.</summary>
+    /// <summary>Checks a known impostor again, since it may have been moved away or accepted.</summary>
     private async ValueTask<Errno> CheckAgainAsync(Credentials cred, FileHandle file)
     {
         Errno status = await SettleAsync(cred);
@@ -214,7 +220,8 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
             {
                 return found.Error;
             }
-            // Whoever may search the directory will look the name up on the way.
+            // If the caller may not search the directory, keep what was known. A user who may will look the name up
+            // before reaching anything below it.
             _paths.Settle(place, found.Error switch
             {
                 Errno.Ok => Occupant.Of(found.Value),

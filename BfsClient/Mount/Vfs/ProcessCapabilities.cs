@@ -17,8 +17,9 @@ internal enum Capabilities : ulong
 }
 
 /// <summary>
-/// A thread's effective capabilities, and the users and groups of its user namespace: capabilities apply only to their
-/// files (capable_wrt_inode_uidgid). /proc does not show those that an overlay lends for a call.
+/// A thread's effective capabilities, and the users and groups of its user namespace. Capabilities apply only to files
+/// of those users and groups (capable_wrt_inode_uidgid). /proc does not show the capabilities that overlayfs lends a
+/// thread for one call.
 /// </summary>
 internal sealed class ProcessCapabilities(Capabilities effective, IdRange[] users, IdRange[] groups)
 {
@@ -28,7 +29,7 @@ internal sealed class ProcessCapabilities(Capabilities effective, IdRange[] user
     public bool HasAny(Capabilities wanted, in FileAttributes file) =>
         (effective & wanted) != 0 && Maps(users, file.Uid) && Maps(groups, file.Gid);
 
-    /// <summary>Reads those of a thread that waits for the reply to its call; none if it is not visible.</summary>
+    /// <summary>Reads the capabilities of a thread that waits for a reply; none if the thread is not visible.</summary>
     public static ProcessCapabilities Of(Caller caller)
     {
         Capabilities effective = ProcessStatus.CapabilitiesOf(caller.Pid, caller.Uid);
@@ -37,7 +38,8 @@ internal sealed class ProcessCapabilities(Capabilities effective, IdRange[] user
     }
 
     /// <summary>The identifiers of a uid_map or gid_map, as the reader's namespace numbers them.</summary>
-    /// <param name="own">The reader's own map. Of its own namespace the second column has the parent's numbers.</param>
+    /// <param name="own">This process's own map. If the two are equal the namespace is ours, and the second column has
+    /// its parent's numbers.</param>
     internal static IdRange[] ParseMap(string map, string own) =>
     [
         .. map.Split('\n', StringSplitOptions.RemoveEmptyEntries)

@@ -21,7 +21,7 @@ internal static class ProcessStatus
     public static bool IsKilled(uint pid) => pid != 0 && ParseKilled(Read(pid));
 
     /// <summary>
-    /// Whether a thread that waits for the reply to a FUSE request has got a signal: after the first one it sleeps
+    /// Whether a thread that waits for a FUSE reply has received a signal. After its first signal, such a thread sleeps
     /// uninterruptibly (request_wait_answer).
     /// </summary>
     public static bool IsSignalled(uint pid) => pid != 0 && Field(Read(pid), "State:").StartsWith('D');

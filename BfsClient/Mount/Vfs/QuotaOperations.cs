@@ -35,7 +35,9 @@ internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles
         return new Outcome<int>(result.Status, result.BodyBytes);
     }
 
-    /// <summary>Handles can be guessed, so the caller must be able to walk from the root to the name.</summary>
+    /// <summary>
+    /// Finds a directory's name. Handles can be guessed, so the caller must be able to walk there from the root.
+    /// </summary>
     public async ValueTask<Outcome<FoundName>> FindNameAsync(Credentials cred, FileHandle directory, CallToken? call)
     {
         Outcome<FoundName> up = await FindEntryAsync(cred, directory,

@@ -8,7 +8,7 @@ namespace BfsClient.Mount.Vfs;
 internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, AttributeOperations attributes,
     SeekOperations seeks)
 {
-    /// <summary>One call copies no more, so that signals are handled in between.</summary>
+    /// <summary>The most that one call copies, so that programs can handle signals in between.</summary>
     private const uint MaxCopyBytes = 64 << 20;
 
     private const uint MaxCloneBytes = ChunkWire.MaxCloneBytes;
@@ -34,7 +34,7 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
         }
         await writes.FlushAsync(target.Inode);
         ulong size = source.Inode.Cached.Last.SizeBytes;
-        // An operation has one set of credentials, which must allow both sides. Only writes follow a conflict.
+        // A Copy has one set of credentials for both files. And only writes are diverted to a conflict file.
         if ((!clones && Math.Min(length, size - Math.Min(size, sourceOffset)) <= SmallCopyBytes)
             || !source.Opener.Equals(target.Opener) || target.ConflictFile != default)
         {
@@ -49,7 +49,7 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
                 Math.Min(wanted - copied, maxPart), call);
             if (part.Failed && copied == 0)
             {
-                // A Clone's checks of space are generous, so reading and writing may still fit.
+                // A Clone overestimates the space that it needs, so reading and writing may still fit.
                 return part.Error is Errno.ENOSYS or Errno.EREMOTE
                     || (clones && part.Error is Errno.ENOSPC or Errno.EDQUOT) ? Errno.EOPNOTSUPP : part.Error;
             }

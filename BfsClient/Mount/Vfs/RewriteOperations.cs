@@ -74,7 +74,8 @@ internal sealed class RewriteOperations(MountStackOptions options, RpcClient rpc
     }
 
     /// <summary>
-    /// The replicas take the Attach of anybody but the owner as a write, which sets the modification time.
+    /// Whether the rewrite leaves the file's metadata unchanged. The replicas treat an Attach by anyone but the owner
+    /// as a write, which sets the modification time.
     /// </summary>
     private bool KeepsMetadata(in Credentials cred, in FileAttributes file)
     {
@@ -86,7 +87,8 @@ internal sealed class RewriteOperations(MountStackOptions options, RpcClient rpc
         return isOwner && keepsSetIds && (file.Flags & AttributeFlags.Protection) == 0;
     }
 
-    /// <returns>With bytes: so many of the window before the next offset are to become a chunk.</returns>
+    /// <returns>A step whose Bytes, if not 0, is the length of the chunk to store for the window before its
+    /// Next.</returns>
     private async ValueTask<Outcome<RewriteStep>> PlanAsync(OpenFile file, FileAttributes attributes, ulong start,
         CallToken? call)
     {
@@ -116,7 +118,7 @@ internal sealed class RewriteOperations(MountStackOptions options, RpcClient rpc
             map.Value[(long)(offset / WindowBytes)], chunks!.DataFragments);
     }
 
-    /// <summary>Finds the holes of a window, and skips those that follow an empty one.</summary>
+    /// <summary>Measures the data and holes of a window. If it is empty, skips to the next window with data.</summary>
     private async ValueTask<Outcome<RewriteStep>> MeasureAsync(OpenFile file, WindowPlan plan, CallToken? call)
     {
         (ulong end, int dataBytes, int dataEnd) = (plan.Start + (ulong)plan.Length, 0, 0);
@@ -147,7 +149,7 @@ internal sealed class RewriteOperations(MountStackOptions options, RpcClient rpc
         return new RewriteStep(plan.Start + WindowBytes, plan.BytesToStore(dataBytes, dataEnd));
     }
 
-    /// <summary>One Seek, which may stop early, but only far beyond the window.</summary>
+    /// <summary>Sends one Seek. The replicas may stop their search early, but only far beyond the window.</summary>
     private async ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call)
     {
         OpBuffer request = ordered.Rent();
@@ -166,7 +168,7 @@ internal sealed class RewriteOperations(MountStackOptions options, RpcClient rpc
     private async ValueTask<Errno> ConvertAsync(OpenFile file, long ctimeNanos, ulong start, int bytes, CallToken? call)
     {
         byte[] content = ArrayPool<byte>.Shared.Rent(bytes);
-        // A map from before the change time was read must not supply the content.
+        // Drop the chunk map, which may be older than the change time that was read.
         file.Chunks?.Map = null;
         Outcome<int> read = await reader.ReadAsync(file, start, content.AsMemory(0, bytes), readsAhead: false, call);
         Outcome<ChunkAttachment> stored = read switch
@@ -186,14 +188,14 @@ internal sealed class RewriteOperations(MountStackOptions options, RpcClient rpc
         };
         Errno status = await leases.MutateAsync(file.Inode, attach, call);
         chunks!.NoteRefusal(status);
-        // Its change time and its blocks.
+        // The file's change time and block count have changed.
         events.StaleAttributes.Post(file.Handle);
         return status;
     }
 
     /// <summary>
-    /// The content may have a later write. If a power failure undid that during the upload, the Attach would find the
-    /// earlier change time again, and bring the write back.
+    /// Checks that the content includes no later write. If a power failure undid that write during the upload, the
+    /// Attach would find the earlier change time, succeed, and bring the write back.
     /// </summary>
     private async ValueTask<bool> IsUnchangedAsync(OpenFile file, long ctimeNanos, CallToken? call) =>
         await inodes.OpenAsync(file.Opener, file.Handle, withContent: false, call) is { Failed: false } now

@@ -15,8 +15,8 @@ internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, Attribu
     private long _notBeforeMicros = long.MinValue;
 
     /// <summary>
-    /// Reports no holes while another program may have the file mapped for writing: the kernel does not say which
-    /// pages that has dirtied.
+    /// Reports no holes while another program may have the file mapped for writing, because the kernel does not tell us
+    /// which pages are dirty.
     /// </summary>
     public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>
         file.Inode.MappableCount > (file.IsMappable ? 1 : 0)

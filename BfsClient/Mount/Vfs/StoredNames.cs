@@ -13,8 +13,8 @@ internal readonly record struct StoredPlace(FileHandle Directory, byte[] Name, F
 }
 
 /// <summary>
-/// Translates the names of programs into stored ones (docs/internals/encryption.md, "New keys"). Without the key a
-/// directory shows its stored names, which can be looked up and removed.
+/// Translates the names that programs use into stored names (docs/internals/encryption.md, "New keys"). Without the key
+/// a directory shows its stored names, which can be looked up and removed.
 /// </summary>
 internal sealed class StoredNames(KeyTable keys, WriteKeys writeKeys, PinnedRoots pins, Mutator mutator,
     DirectoryReader directories)
@@ -22,16 +22,21 @@ internal sealed class StoredNames(KeyTable keys, WriteKeys writeKeys, PinnedRoot
     /// <summary>Each further attempt follows a change of the directory's key, or a rewrite of the name.</summary>
     private const int MaxAttempts = 4;
 
-    /// <summary>Whether the replicas take this name as it is, in any directory.</summary>
+    /// <summary>Whether this name is sent unencrypted in any directory.</summary>
     public static bool IsLiteral(FileHandle directory, ReadOnlySpan<byte> name) =>
         LeadsOut(directory, name) || StoredName.IsOfRestore(name);
 
-    /// <summary>Whether the name is no entry of the directory, and so may lead to a plain one.</summary>
+    /// <summary>
+    /// Whether the name is ".", ".." or the root's ".snapshots". These are not entries, and may lead to a plain
+    /// directory.
+    /// </summary>
     public static bool LeadsOut(FileHandle directory, ReadOnlySpan<byte> name) =>
         name.SequenceEqual("."u8) || name.SequenceEqual(".."u8)
         || (directory == FileHandle.Root && name.SequenceEqual(".snapshots"u8));
 
-    /// <summary>Runs an operation on a name, and again if the stored name turns out to be another.</summary>
+    /// <summary>
+    /// Runs an operation on a name's stored form, and repeats it if that form turns out to be outdated.
+    /// </summary>
     /// <param name="adds">The operation may create the name.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<T>> UseAsync<T>(Credentials cred, FileHandle directory, byte[] name, bool adds,
@@ -85,7 +90,8 @@ internal sealed class StoredNames(KeyTable keys, WriteKeys writeKeys, PinnedRoot
     /// <summary>
     /// Declares that a directory has nothing under earlier keys, so that mounts stop sending names under those.
     /// </summary>
-    /// <param name="listedNanos">Its change time before the listing that has shown that; EBUSY if it differs.</param>
+    /// <param name="listedNanos">The directory's change time before the listing that showed this. The call gives EBUSY
+    /// if it has changed.</param>
     public ValueTask<Errno> DropEarlierKeysAsync(Credentials cred, FileHandle directory, byte key, long listedNanos,
         CallToken? call) => mutator.MutateAsync(
             new OpaqueMutation(FileOp.Rekey, cred, directory, [key, key, .. BitConverter.GetBytes(listedNanos)]), call);

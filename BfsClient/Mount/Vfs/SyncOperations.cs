@@ -33,7 +33,9 @@ internal sealed class SyncOperations(MountStackOptions options, Syncer syncer, W
         return losses.TakeForDrive() ? Errno.EIO : status;
     }
 
-    /// <summary>A sync of the drive whose result no program gets: losses stay to be reported.</summary>
+    /// <summary>
+    /// Syncs the drive when no program gets the result, so losses are left for a later sync to report.
+    /// </summary>
     public async ValueTask<Errno> WriteBackAsync()
     {
         Errno writeError = await writes.FlushAllAsync(own: null);

@@ -15,10 +15,12 @@ internal sealed class TrashGuard(PinnedRoots pins, DirectoryReader directories, 
 {
     private bool _hasWarned;
 
-    /// <summary>Whether a name may have been made from that of an encrypted file.</summary>
+    /// <summary>Whether a name is that of a trash record, which may contain the name of an encrypted file.</summary>
     public static bool IsRecord(ReadOnlySpan<byte> name) => name.EndsWith(".trashinfo"u8);
 
-    /// <summary>For a new file or directory. Without its directory, a program gives up at once.</summary>
+    /// <summary>
+    /// Checks the name of a new file or directory. A program that cannot create the trash directory gives up at once.
+    /// </summary>
     /// <returns>EPERM if it belongs to a plain trash.</returns>
     public Errno CheckNew(in StoredPlace place)
     {
@@ -38,7 +40,9 @@ internal sealed class TrashGuard(PinnedRoots pins, DirectoryReader directories, 
         return Errno.EPERM;
     }
 
-    /// <summary>Before a lookup, which would send the name even if no file has it.</summary>
+    /// <summary>
+    /// Checks a trash record's name against the listing, because a lookup would send the name to the replicas.
+    /// </summary>
     /// <returns>ENOENT for a record that the directory's listing lacks.</returns>
     public async ValueTask<Errno> CheckLookupAsync(Credentials cred, StoredPlace place, CallToken? call)
     {

@@ -4,8 +4,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Files that have lost acknowledged mutations, until an fsync has reported that. A close reports it too, but does not
-/// clear it: programs ignore that error, and it may go to a child that merely inherited the descriptor.
+/// Files that have lost acknowledged mutations, until an fsync has reported the loss. A close reports it too, but does
+/// not clear it: programs ignore errors of close, and the caller may be a child that merely inherited the descriptor.
 /// </summary>
 internal sealed class UnreportedLosses
 {
@@ -27,7 +27,7 @@ internal sealed class UnreportedLosses
         }
     }
 
-    /// <summary>Whether a writer is the first since the loss, whose close is to fail.</summary>
+    /// <summary>Whether a writer's close is to fail. True only for the first writer since the loss.</summary>
     public bool TakeForClose(FileHandle file)
     {
         bool isFirst = _files.TryGetValue(file.Packed, out bool isTaken) && !isTaken;

@@ -9,7 +9,7 @@ namespace BfsClient.Mount.Vfs;
 /// <param name="DataFragments">Of the layout to convert to.</param>
 internal readonly record struct WindowPlan(ulong Start, int Length, ChunkWindow Present, int DataFragments)
 {
-    /// <summary>There is nothing to do, wherever the window has holes.</summary>
+    /// <summary>The window needs no rewrite, wherever its holes may be.</summary>
     public bool IsComplete => !IsOutdated && Present.Bytes >= Length;
 
     private bool IsOutdated => Present.Chunk.Exists
@@ -17,8 +17,9 @@ internal readonly record struct WindowPlan(ulong Start, int Length, ChunkWindow 
 
     private bool IsTruncated => ChunkShape.BlocksOf(Present.Bytes) < Present.Chunk.Shape.Blocks;
 
-    /// <param name="dataBytes">All that is no hole, in whole blocks except at the file's end.</param>
-    /// <param name="dataEnd">Where the last of it ends within the window.</param>
+    /// <param name="dataBytes">How many bytes of the window are not holes, in whole blocks except at the file's
+    /// end.</param>
+    /// <param name="dataEnd">The offset within the window at which its last data ends.</param>
     /// <returns>The length of the new chunk; 0 if the window stays as it is.</returns>
     public int BytesToStore(int dataBytes, int dataEnd)
     {

@@ -42,7 +42,7 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
     }
 
     /// <summary>After a success, the tree's <see cref="EncryptedTree.WriteKey"/> may be used.</summary>
-    /// <param name="tree">Null if the mount has not passed the file's root.</param>
+    /// <param name="tree">Null if the mount has not seen the root of the file's encrypted directory.</param>
     public ValueTask<Errno> PrepareAsync(in Credentials cred, EncryptedTree? tree, FileHandle file, CallToken? call)
     {
         if (tree is null || file.IsOfSnapshot())
@@ -52,7 +52,9 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         return IsReady(tree) ? new(Errno.Ok) : RefreshAsync(cred, tree, file, call);
     }
 
-    /// <summary>Keyrings are never queued, so this need not wait for the mount's changes.</summary>
+    /// <summary>
+    /// Reads a keyring and its clients. Needs no flush, because changes of keyrings are never queued.
+    /// </summary>
     public async ValueTask<Outcome<Grants>> ReadGrantsAsync(Credentials cred, FileHandle root, CallToken? call)
     {
         byte[] operation = [.. cred.Encode(FileOp.GetGrants), .. BitConverter.GetBytes(root.Packed)];
@@ -69,7 +71,7 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         {
             return Errno.EIO;
         }
-        // The keyring decides who gets a key. The replicas can only leave a client out.
+        // Keep only clients that the keyring names, so that the replicas can omit a client but not add one.
         byte[][] clients = [.. reader.ToEnd().ToArray().Chunk(KeyringLayout.PointBytes)
             .DistinctBy(Convert.ToHexString).Where(client => keyring.Grants(client))];
         return new Grants(keyring, clients, stamp.ForReply(result.IsLeased));
@@ -87,7 +89,7 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         var next = DirectoryKey.Generate(chain.Count + 1, options.Entropy);
         Keyring keyring = present.WithKey(chain, next, kept, recoveryPublicKey);
         Errno status = await SetKeyringAsync(cred, root.Handle, tree.Mark, keyring, chain.Newest, call);
-        // A mount's own change does not end its lease. And one that has timed out may have happened.
+        // Confirm the key again: our own change does not break our lease, and may have executed despite a timeout.
         root.Confirmed = CacheStamp.OnlyLeased(CacheStamp.NoLease, mutation: 0);
         return status != Errno.Ok ? status : await keys.ReloadAsync(cred, tree, root, call);
     }
@@ -109,7 +111,10 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
             new OpaqueMutation(FileOp.SetKeyring, cred, root, bytes) { Delivery = Delivery.Durable }, call);
     }
 
-    /// <summary>A revocation ends all leases, and its command waits for the time to live.</summary>
+    /// <summary>
+    /// Whether the root's key is confirmed, under the lease or within the TTL. A revocation ends all leases, and its
+    /// command waits out the TTL.
+    /// </summary>
     private bool IsConfirmed(TreeRoot root)
     {
         if (validity.Holds(root.Handle, root.Confirmed.Lease))
@@ -140,7 +145,7 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         return status == Errno.Ok && tree.WriteKey is null ? Errno.ENOKEY : status;
     }
 
-    /// <summary>Writers share one check, so that they start one key.</summary>
+    /// <summary>Confirms the key. Concurrent writers share one check, so that they start at most one new key.</summary>
     private async ValueTask<Errno> ConfirmOnceAsync(Credentials cred, EncryptedTree tree, TreeRoot root,
         CallToken? call)
     {
@@ -197,7 +202,8 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         Grants grants, CallToken? call)
     {
         Errno status = Errno.EPERM;
-        // A mount that was only unlocked would know a key without a trace in the keyring.
+        // Only a mount with a grant may start a key. One unlocked by the recovery key would know the new key without
+        // appearing in the keyring.
         if (options.Key is { } own && grants.Keyring.Grants(own.PublicKey))
         {
             status = await StartKeyAsync(cred, tree, root, grants.Keyring, grants.Clients, null, call);

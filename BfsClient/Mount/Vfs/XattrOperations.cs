@@ -6,8 +6,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>
-/// Extended attributes, and the flags of chattr(1). Most files have none, but are asked all the time: by the kernel
-/// before it writes, and by ls and cp. Flags in their cached attributes answer that, with no request and no flush.
+/// Extended attributes, and the flags of chattr(1). Most files have none, but the kernel asks before each write, and so
+/// do ls and cp. Flags in the cached attributes answer those queries without a request or a flush.
 /// </summary>
 internal sealed class XattrOperations(OrderedRpc rpc, ClientCache cache, Mutator mutator, LockLeases leases,
     WriteBuffer writes, OpenInodeTable open, AttributeOperations attributes)
@@ -88,7 +88,9 @@ internal sealed class XattrOperations(OrderedRpc rpc, ClientCache cache, Mutator
         return new Outcome<int>(result.Status, result.BodyBytes);
     }
 
-    /// <summary>Earlier writes go first: they would clear new capabilities, or a new ACL might forbid them.</summary>
+    /// <summary>
+    /// Flushes earlier writes first, since they would clear new capabilities, or a new ACL might forbid them.
+    /// </summary>
     private async ValueTask<Errno> FlushThenSetAsync(OpaqueMutation mutation, TrivialAcl? acl, CallToken? call)
     {
         if (open.Find(mutation.File) is { } inode)
