@@ -47,7 +47,9 @@ internal sealed class CacheUpdater(ClientCache cache)
         Updates.Post(default);
     }
 
-    /// <summary>The second half, which an encrypted file's data gets when it is sent.</summary>
+    /// <summary>
+    /// The second half of <see cref="Write"/>. For an encrypted file it runs only when the data is sent.
+    /// </summary>
     public void StoreWritten(CachedInode inode, ulong offset, ReadOnlySpan<byte> bytes, bool appends, int maxFileBytes)
     {
         if (inode.Data is not { } data)
@@ -212,7 +214,7 @@ internal sealed class CacheUpdater(ClientCache cache)
         }
     }
 
-    /// <summary>Caches the new inode, unless a call that has found it since has mutated it.</summary>
+    /// <summary>Caches the new inode, unless another call has already found and mutated it.</summary>
     private void StoreCreated(Mutation mutation, in PendingMutation pending, bool isLeased)
     {
         FileAttributes created = mutation.Result.Created;
@@ -265,7 +267,7 @@ internal sealed class CacheUpdater(ClientCache cache)
         }
         if (moved == replaced)
         {
-            // Both names of one file stay.
+            // Both names lead to the same file, so the rename changes nothing.
             return;
         }
         FileHandle exchanged = (rename.Flags & RenameFlags.Exchange) != 0 ? replaced : default;

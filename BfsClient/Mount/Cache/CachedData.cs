@@ -31,11 +31,13 @@ internal sealed unsafe class CachedData(CachedInode inode, long ctimeNanos, Cach
     /// </summary>
     public bool IsExact { get; private set; } = true;
 
-    /// <summary>It has the change time of an unleased local write, which others' writes may precede.</summary>
+    /// <summary>
+    /// Its change time is that of an unleased local write, so it may lack earlier writes of other mounts.
+    /// </summary>
     public bool MayLackWrites { get; private set; }
 
     /// <summary>
-    /// An append has no result yet. If another mount has appended too, it lands at another offset than here.
+    /// An append has no result yet. If another mount has appended too, its real offset differs from the cached one.
     /// </summary>
     public bool HasAppended { get; set; }
 

@@ -5,7 +5,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Cache;
 
 /// <summary>The holes that this mount's writes have left in a file, a bit for each block.</summary>
-/// <param name="CtimeNanos">The file's change time then; with another one the holes are unknown.</param>
+/// <param name="CtimeNanos">The file's change time after those writes. If the file has another, its holes are
+/// unknown.</param>
 internal sealed record CachedHoles(long CtimeNanos, BigInteger Blocks);
 
 /// <summary>
@@ -44,7 +45,10 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>The directory in which it was last found or created; zero if unknown. Only a hint.</summary>
     public FileHandle FoundIn { get; private set; }
 
-    /// <summary>The name by which it was last found or created, even without a lease. Only for the log.</summary>
+    /// <summary>
+    /// The name by which it was last found or created, even without a lease. Only a hint, for messages and for guessing
+    /// paths.
+    /// </summary>
     public (FileHandle Directory, byte[] Name)? LastName { get; private set; }
 
     /// <summary>When a program last began to list it.</summary>
@@ -101,8 +105,8 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
 
     /// <summary>
     /// Whether the file is known to lack a flag that only SetExtended sets. Buffered writes do not matter, nor does a
-    /// SetExtended in flight, because its caller still waits. The TTL applies wherever it does to the attributes, and
-    /// also if no lease came with them: "ls -l" asks about each file that it has just listed.
+    /// SetExtended in flight, because its caller still waits. Attributes within their TTL suffice if the file is in
+    /// use, was changed here, or came without a lease, since "ls -l" asks about each file that it has just listed.
     /// </summary>
     public bool Lacks(AttributeFlags flag)
     {
@@ -252,7 +256,10 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// </summary>
     public void Revalidate() => _revalidatedSerial = validity.Serial;
 
-    /// <summary>The kernel's pages will count as this version's, so none may be filled from data of another.</summary>
+    /// <summary>
+    /// Revalidates the inode if its cached data may not be of this version. The kernel's pages will count as this
+    /// version, so they must not be filled from another.
+    /// </summary>
     public void RevalidateIfInexact(in FileAttributes version)
     {
         if (Data is { } data && (data.MayLackWrites || data.CtimeNanos < version.CtimeNanos))
@@ -266,7 +273,9 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
 
     public void NoteUsed(long use) => LastUse = use;
 
-    /// <summary>Its children may still refer to it, and must not keep more alive.</summary>
+    /// <summary>
+    /// Drops its references to other entries. Its children may still refer to it, and must not keep those alive.
+    /// </summary>
     public void NoteEvicted() => (_dentries, Directory) = (null, null);
 
     public void DropDentries() => _dentries = null;

@@ -5,8 +5,8 @@ using BfsCore.Hosting.Chunks;
 namespace BfsClient.Mount.Cache;
 
 /// <summary>
-/// Reads chunks, and keeps those that sequential readers are about to read. A digest defines its chunk's content, so
-/// nothing here is ever outdated.
+/// Reads chunks, and keeps those that sequential readers are about to read. Chunks are immutable, so no entry is ever
+/// outdated.
 /// </summary>
 /// <param name="softTimeoutMicros">After this a fetch counts as unreachable; 0: no timeout.</param>
 internal sealed class ChunkCache(ChunkClient client, long softTimeoutMicros, Action<TimeSpan, Action> after)
@@ -27,12 +27,12 @@ internal sealed class ChunkCache(ChunkClient client, long softTimeoutMicros, Act
 
         public ChunkData? Data { get; set; }
 
-        /// <summary>The cache, and each reader that waits.</summary>
+        /// <summary>The reference count: one for the cache, and one for each reader that waits.</summary>
         public int Holders { get; set; } = 1;
 
         public long BytesRead { get; set; }
 
-        /// <summary>Its reader has probably skipped the rest.</summary>
+        /// <summary>Its last byte was read, so its reader has probably skipped whatever is unread.</summary>
         public bool WasReadToEnd { get; set; }
 
         public bool IsIdle { get; set; }

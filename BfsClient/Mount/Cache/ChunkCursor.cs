@@ -36,7 +36,10 @@ internal sealed class ChunkCursor
     /// <summary>The readahead: twice what was read in order before the last read.</summary>
     public int AheadWindows { get; private set; }
 
-    /// <summary>The kernel's own readahead sends several reads at once, which may arrive in any order.</summary>
+    /// <summary>
+    /// Tracks sequential reading, with some slack: the kernel's readahead sends several reads, which may arrive in any
+    /// order.
+    /// </summary>
     public void NoteRead(ulong offset, int count)
     {
         ulong slack = (ulong)Math.Min(4L * count, _sequentialBytes);
@@ -49,7 +52,7 @@ internal sealed class ChunkCursor
         (_end, _sequentialBytes) = (Math.Max(_end, offset + (ulong)count), _sequentialBytes + count);
     }
 
-    /// <summary>Has whole chunks fetched, if the file is read in order.</summary>
+    /// <summary>Prefetches whole chunks if the file is read in order.</summary>
     public void Prefetch(ChunkMap map, long first, long end, ChunkCache chunks)
     {
         if (_sequentialBytes < MinSequentialBytes)

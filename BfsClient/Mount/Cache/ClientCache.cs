@@ -94,7 +94,7 @@ internal sealed class ClientCache
     {
         if (attributes.Handle == SnapshotWire.Directory)
         {
-            // They change with its names: see DentryCache.MayAppear.
+            // Never cached: this directory can change without a break of the lease. See DentryCache.MayAppear.
             return null;
         }
         CachedInode inode = Inodes.GetOrAdd(attributes.Handle);

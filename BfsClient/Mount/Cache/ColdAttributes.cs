@@ -4,8 +4,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Cache;
 
 /// <summary>
-/// The leased attributes of inodes that the <see cref="InodeTable"/> has evicted. They take a quarter of the memory
-/// here, and no object that the garbage collector must trace. When it is full, entries are replaced in turn.
+/// The leased attributes of inodes that the <see cref="InodeTable"/> has evicted. Here they take a quarter of the
+/// memory, and need no objects that the garbage collector must trace. When the table is full, entries are replaced
+/// round-robin.
 /// </summary>
 internal sealed class ColdAttributes(int capacity)
 {

@@ -8,13 +8,13 @@ namespace BfsClient.Mount.Cache;
 /// </summary>
 internal sealed class DentryCache(FileHandle directory)
 {
-    /// <summary>A lookup miss does not list a larger directory at once.</summary>
+    /// <summary>A lookup miss does not trigger the whole listing of a directory with more names than this.</summary>
     public const int MaxListedAtOnce = 4096;
 
-    /// <summary>Such a directory is listed by one page for every so many misses.</summary>
+    /// <summary>In a larger directory, one page of the listing is fetched for every this many misses.</summary>
     public const int MissesPerPage = 4;
 
-    /// <summary>After this many misses it pays to list the directory.</summary>
+    /// <summary>Once there are more misses than this, it pays to list the directory.</summary>
     public const int MissesBeforeListing = 1;
 
     /// <summary>A directory of this size is listed at its first miss, which takes no longer than a lookup.</summary>
@@ -64,8 +64,8 @@ internal sealed class DentryCache(FileHandle directory)
     public bool WasPrefetched { get; set; }
 
     /// <summary>
-    /// Whether a name can appear without a break of the lease, so that its absence is never cached: a request for a
-    /// snapshot bypasses the cache, and the replicas do not notify the client that sent it.
+    /// Whether a name can appear without a break of the lease, so that its absence must not be cached. That is true of
+    /// snapshots: the request that creates one bypasses the cache, and the replicas do not notify its sender.
     /// </summary>
     public static bool MayAppear(FileHandle directory, ReadOnlySpan<byte> name) => directory == SnapshotWire.Directory
         || (directory == FileHandle.Root && name.SequenceEqual(SnapshotWire.DirectoryName));
@@ -93,7 +93,7 @@ internal sealed class DentryCache(FileHandle directory)
         return found || (key < CompleteBelow && !MayAppear(directory, name));
     }
 
-    /// <summary>For <see cref="InodeTable.SetDentry"/>, which bounds the memory.</summary>
+    /// <summary>Use <see cref="InodeTable.SetDentry"/> instead, which bounds the memory.</summary>
     /// <param name="handle">Zero if the name does not exist.</param>
     public void Set(ReadOnlySpan<byte> name, FileHandle handle)
     {

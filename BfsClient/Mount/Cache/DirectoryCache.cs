@@ -123,8 +123,8 @@ internal sealed class DirectoryCache(ClientCache cache)
 
     /// <summary>
     /// Decides whether a lookup miss is served by a listing. After a mount or a lost lease, misses come in series, and
-    /// listing a directory costs no more requests than a few of them. A large directory is listed incrementally if all
-    /// its dentries fit; so are the attributes of its evicted inodes, if all those fit.
+    /// a listing costs no more requests than a few of them. A large directory is listed a page at a time, and only if
+    /// the cache has room: for all its dentries or, if the miss is of an evicted inode, for all its files' attributes.
     /// </summary>
     /// <returns>The cookie to list from; null to look up the single name.</returns>
     public ulong? NoteMiss(in Credentials cred, FileHandle directory, ReadOnlySpan<byte> name)

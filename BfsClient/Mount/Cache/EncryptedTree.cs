@@ -12,7 +12,7 @@ internal sealed class TreeRoot(FileHandle handle)
     /// <summary>How many keys its keyring had when it was read; 0 before that.</summary>
     public int KeyCount { get; set; }
 
-    /// <summary>Its change time then.</summary>
+    /// <summary>The directory's change time when its keyring was read.</summary>
     public long CtimeNanos { get; set; }
 
     /// <summary>Its change time when a lookup or a listing last made the mount look for a grant.</summary>
@@ -21,7 +21,7 @@ internal sealed class TreeRoot(FileHandle handle)
     /// <summary>When its number of keys was last confirmed.</summary>
     public long CheckedMicros { get; set; }
 
-    /// <summary>After a revocation these are the earlier keys, for the files that are still open.</summary>
+    /// <summary>After a revocation, the old keys stay here for the files that are still open.</summary>
     public KeyChain? Keys { get; set; }
 
     public bool IsUnlocked => Keys?.Count == KeyCount;
@@ -34,13 +34,13 @@ internal sealed class TreeRoot(FileHandle handle)
     /// <summary>Set when the confirmation that is in progress ends; null if there is none.</summary>
     public Latch? Confirming { get; set; }
 
-    /// <summary>Of the last keyring about which the log has warned.</summary>
+    /// <summary>The serial number of the last keyring that the log has warned about.</summary>
     public uint? ReportedSerial { get; set; }
 }
 
 /// <summary>
-/// An encrypted directory with all below it. It has a root in each snapshot, and may have a second live one
-/// if a restore before version 10 has created it again after it was moved. A file does not say below which it is.
+/// An encrypted directory and everything below it. It has a root in each snapshot. It may also have two live roots, if
+/// it was moved and a restore before version 10 recreated it. A file's mark does not say which root it is below.
 /// </summary>
 /// <param name="mark">Of its roots.</param>
 internal sealed class EncryptedTree(EncryptionMark mark)
@@ -51,7 +51,7 @@ internal sealed class EncryptedTree(EncryptionMark mark)
 
     public EncryptionMark Mark => mark;
 
-    /// <summary>A removed root stays only until there is another.</summary>
+    /// <summary>A removed root stays in the list only while it is the only one.</summary>
     public List<TreeRoot> LiveRoots { get; } = [];
 
     /// <summary>The key for new data; null unless all live roots have it as their newest.</summary>

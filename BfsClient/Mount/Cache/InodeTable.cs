@@ -6,15 +6,15 @@ namespace BfsClient.Mount.Cache;
 
 /// <summary>
 /// The cached inodes, the bounds on them and their dentries, and the counter that orders this mount's mutations. An
-/// evicted inode leaves its leased attributes in <see cref="ColdAttributes"/>. Whatever changes an inode adds it here
-/// first, which takes them back, so they are never stale there.
+/// evicted inode leaves its leased attributes in <see cref="ColdAttributes"/>. Invariant: no inode is in both. Every
+/// change first moves the inode back into this table, so cold attributes never miss a local change.
 /// </summary>
 /// <param name="maxInodes">Eviction starts at this many inodes, of some 550 bytes each.</param>
 internal sealed class InodeTable(Validity validity, DataCache data, int maxInodes)
 {
     private const int ColdPerInode = 8;
 
-    /// <summary>For each file whose attributes fit: enough for names of some 50 bytes.</summary>
+    /// <summary>The memory for dentries, per file whose attributes fit: enough for names of about 50 bytes.</summary>
     private const int DentryBytesPerFile = 128;
 
     /// <summary>What the attributes and the dentry of a cold file may take.</summary>
@@ -28,7 +28,7 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
     private readonly Dictionary<ulong, CachedInode> _inodes = new(HandleComparer.Instance);
     private readonly ColdAttributes _cold = new(MaxFilesFor(maxInodes));
 
-    // Replaces the limit if it is higher, while most inodes are in use.
+    // A temporary, higher limit on the inodes while most are in use and cannot be evicted; else 0.
     private int _raisedLimit;
 
     // A logical clock for eviction.
@@ -48,7 +48,7 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
 
     public int MaxInodes => maxInodes;
 
-    /// <summary>The attributes of so many files fit, if they are leased.</summary>
+    /// <summary>How many files' leased attributes fit in the cache.</summary>
     public int MaxFiles { get; } = MaxFilesFor(maxInodes);
 
     public long MaxDentryBytes => (long)MaxFiles * DentryBytesPerFile;
@@ -77,7 +77,7 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
 
     public CachedInode GetOrAdd(FileHandle handle) => Find(handle) ?? Add(handle);
 
-    /// <summary>Sets a dentry. That may evict those of any directory, these included.</summary>
+    /// <summary>Sets a dentry. That may evict the dentries of any directory, including this one.</summary>
     /// <param name="dentries">Null if the directory has none cached.</param>
     /// <param name="handle">Zero if the name does not exist.</param>
     public void SetDentry(DentryCache? dentries, ReadOnlySpan<byte> name, FileHandle handle)
@@ -139,7 +139,7 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
 
     private CachedInode Add(FileHandle handle)
     {
-        // Taken first, as the eviction might replace them.
+        // Take the cold attributes first, as the eviction below might overwrite them.
         bool wasCold = _cold.TryRemove(handle, out ColdAttributes.Entry cold);
         if (_inodes.Count >= Math.Max(maxInodes, _raisedLimit))
         {

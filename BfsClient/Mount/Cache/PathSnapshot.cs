@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Cache;
 
 /// <summary>One name of a path.</summary>
-/// <param name="Mark">Of the directory.</param>
+/// <param name="Mark">The directory's encryption mark.</param>
 /// <param name="Name">As it is stored; empty if unknown.</param>
 internal sealed record PathStep(FileHandle Directory, EncryptionMark Mark, byte[] Name);
 
@@ -14,7 +14,9 @@ internal sealed class PathSnapshot
     /// <summary>Deeper paths lose their beginning.</summary>
     private const int MaxDepth = 64;
 
-    /// <summary>In directories that exceed this in all, only files that were looked up or created have names.</summary>
+    /// <summary>
+    /// The most dentries that are copied. In further directories, only files that were looked up or created have names.
+    /// </summary>
     private const int MaxDentries = 1 << 17;
 
     private readonly Dictionary<ulong, (ulong Parent, ReadOnlyMemory<byte> Name)> _parents =
@@ -42,7 +44,7 @@ internal sealed class PathSnapshot
                     _parents[entry.Handle.Packed] = (file.Handle.Packed, entry.Name);
                 }
             }
-            // Dentries follow renames, but a directory that others change has none.
+            // Prefer dentries, which follow renames. But a directory that other mounts change has none cached.
             if (file.LastName is var (directory, name))
             {
                 _parents.TryAdd(file.Handle.Packed, (directory.Packed, name));
@@ -56,7 +58,10 @@ internal sealed class PathSnapshot
         _parents.TryGetValue(file.Packed, out (ulong Parent, ReadOnlyMemory<byte> Name) place)
             ? StepsTo(FileHandle.Unpack(place.Parent), place.Name.ToArray(), mark) : [StepFromTop(mark)];
 
-    /// <summary>The steps to a name, the last one first. They reach a top even if the way there is unknown.</summary>
+    /// <summary>
+    /// The steps to a name, the last one first. They always reach the top directory, even if steps in between are
+    /// unknown.
+    /// </summary>
     /// <param name="mark">Of any file in the same encrypted directory.</param>
     public PathStep[] StepsTo(FileHandle directory, byte[] name, in EncryptionMark mark)
     {
@@ -79,7 +84,10 @@ internal sealed class PathSnapshot
     private PathStep StepIn(ulong directory, byte[] name) =>
         new(FileHandle.Unpack(directory), _marks.GetValueOrDefault(directory), name);
 
-    /// <summary>The top for an encrypted file is the directory that has its keyring.</summary>
+    /// <summary>
+    /// A step without a name in the top directory: for an encrypted file the root with its keyring, else the mounted
+    /// directory.
+    /// </summary>
     private PathStep StepFromTop(EncryptionMark mark) => StepIn(_marks
         .Where(known => known.Value.IsRoot && known.Value.SharesKeysWith(mark)
             && !FileHandle.Unpack(known.Key).IsOfSnapshot())

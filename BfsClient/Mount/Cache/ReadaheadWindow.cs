@@ -7,7 +7,8 @@ namespace BfsClient.Mount.Cache;
 /// every part. The kernel reads ahead too, but no more than 128 KiB unless root mounts.
 /// </summary>
 /// <param name="ttlMicros">How long a part is valid after its request.</param>
-/// <param name="overlapBytes">A sequential read may begin so far back: both reads need an encrypted block.</param>
+/// <param name="overlapBytes">How far before the last read's end a sequential read may begin. Consecutive reads of an
+/// encrypted file can share a block.</param>
 internal sealed class ReadaheadWindow(long ttlMicros, int overlapBytes = 0)
 {
     /// <summary>The maximum window: the bandwidth-delay product of the longest path.</summary>
@@ -30,7 +31,9 @@ internal sealed class ReadaheadWindow(long ttlMicros, int overlapBytes = 0)
     private long _endedMicros;
     private long _tookMicros;
 
-    /// <summary>What the reader has recently consumed in half a TTL. Parts further ahead would expire.</summary>
+    /// <summary>
+    /// How much the reader has recently consumed in half a TTL. Parts further ahead would expire unread.
+    /// </summary>
     private long _timelyBytes;
 
     /// <summary>One readahead request.</summary>

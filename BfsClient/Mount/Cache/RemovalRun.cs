@@ -1,6 +1,6 @@
 namespace BfsClient.Mount.Cache;
 
-/// <summary>The latest removals from a directory, as far back as they ascend by inode number.</summary>
+/// <summary>The latest run of removals from a directory whose inode numbers ascend.</summary>
 internal sealed class RemovalRun
 {
     public long Length { get; private set; }
