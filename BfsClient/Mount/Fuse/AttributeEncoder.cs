@@ -19,8 +19,9 @@ internal sealed class AttributeEncoder(FileOperations files, FuseSessionOptions 
     public InodeNumbers Numbers { get; } = new(options.Root.Handle);
 
     /// <summary>
-    /// The kernel applies the attributes in these replies whenever their thread runs, even after a later open or lock
-    /// has invalidated them for another mount's change.
+    /// The TTL for the attributes in a reply; zero for SETATTR and LINK unless the file is delegated. The kernel
+    /// applies those replies whenever their thread runs, even after a later open or lock has invalidated the
+    /// attributes.
     /// </summary>
     public long AttributeMicrosFor(FuseOpcode opcode, FileHandle file) =>
         opcode is FuseOpcode.SetAttr or FuseOpcode.Link && !files.IsDelegated(file) ? 0 : options.AttributeMicros;
@@ -60,8 +61,8 @@ internal sealed class AttributeEncoder(FileOperations files, FuseSessionOptions 
 
     /// <summary>
     /// Invalidates the kernel's attributes of a file that is open or being opened, including replies that it has not
-    /// applied yet. A negative offset leaves the pages alone, so the kernel takes no page lock and cannot wait for the
-    /// relay; nor can it wait for the eviction of an inode that is in use.
+    /// applied yet. This cannot block: with a negative offset the kernel takes no page lock, and an inode in use is not
+    /// being evicted.
     /// </summary>
     public void InvalidateAttributes(FileHandle file)
     {

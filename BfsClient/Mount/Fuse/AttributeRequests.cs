@@ -63,7 +63,7 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
             Btime = TimeOf(file.BtimeNanos),
             Ctime = TimeOf(file.CtimeDateNanos),
             Mtime = TimeOf(file.MtimeNanos),
-            // The kernel's encoding: 12 bits of the major number amid the minor.
+            // The kernel's encoding has the 12 bits of the major number in the middle of the minor number.
             RdevMajor = (file.Rdev >> 8) & 0xfff,
             RdevMinor = (file.Rdev & 0xff) | ((file.Rdev >> 12) & 0xfff00),
         });
@@ -131,14 +131,14 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
     }
 
     /// <summary>
-    /// Corrects the handling of setuid where an overlay means something other than the FUSE request says.
+    /// Corrects the handling of setuid for overlayfs, whose requests look like others that mean something else.
     /// </summary>
     private SetAttrMask PrivilegesFor(FuseRequest request, SetAttrMask mask, bool isOpen) => mask switch
     {
         SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid) when !isOpen && copyUps.IsCopyUp(request.Node) =>
             SetAttrMask.KeepPrivileges,
-        // A user is about to write through root's overlay. The kernel wants setuid cleared, which FUSE omits from the
-        // request (fuse_setattr); the write itself will be root's, and keep the bit.
+        // A user is about to write through an overlay that root has mounted. The kernel wants setuid cleared, but FUSE
+        // omits that from the request (fuse_setattr). The write itself will run as root, and keep the bit.
         SetAttrMask.None when request.Caller.Uid == 0 => SetAttrMask.LosePrivileges,
         _ => SetAttrMask.None,
     };
@@ -154,7 +154,8 @@ internal sealed class AttributeRequests(FileOperations files, FuseSessionOptions
                 && !files.IsInGroup(request.Caller, file.Gid)));
 
     /// <param name="sets">Of a SETATTR: the fields that it sets.</param>
-    /// <param name="isForData">A read or seek must have the size and mtime applied, and shows no link count.</param>
+    /// <param name="isForData">The request is for a read or seek, which needs the size and mtime applied, but shows no
+    /// link count.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplyAttributesAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending,
         SetAttrMask sets, bool isForData = false)

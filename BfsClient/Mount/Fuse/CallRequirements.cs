@@ -5,9 +5,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>One check that Linux makes of a file before a call (fs/namei.c, fs/attr.c, fs/xattr.c).</summary>
-/// <param name="Access">Permission bits that pass it; 0: none do.</param>
-/// <param name="PassesOwner">The file's owner passes it.</param>
-/// <param name="Override">Each of these passes it.</param>
+/// <param name="Access">The permission bits that pass the check; 0 if none do.</param>
+/// <param name="PassesOwner">The file's owner passes the check.</param>
+/// <param name="Override">Each of these capabilities passes the check.</param>
 internal readonly record struct Requirement(FileAttributes File, uint Access, bool PassesOwner, Capabilities Override)
 {
     /// <summary>The dentry through which the kernel reached the file, if the request has no node for it.</summary>
@@ -39,7 +39,10 @@ internal sealed class CallRequirements(FileOperations files, FuseRequest request
 
     private readonly List<Requirement> _all = [];
 
-    /// <summary>Another user's file under one of its names may have caused the refusal, and may come back.</summary>
+    /// <summary>
+    /// The replicas may have refused the call because of another user's file under one of its names. That file is not
+    /// there now, but may come back.
+    /// </summary>
     public bool MayHaveLostItsCause { get; private set; }
 
     /// <returns>Null if a file cannot be examined.</returns>

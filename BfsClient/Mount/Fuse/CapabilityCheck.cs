@@ -4,9 +4,10 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Decides whether a call that the kernel has allowed and the replicas have refused is backed by capabilities, which
-/// requests do not carry. It is if the kernel has certainly checked the files' real permissions, the only evidence of
-/// capabilities that an overlay lends; or if the caller's own capabilities pass each check.
+/// Decides whether the caller has capabilities for a call that the kernel has allowed and the replicas have refused.
+/// FUSE requests do not carry capabilities, so it needs one of two proofs: the kernel has certainly checked the files'
+/// current permissions, or the caller's own capabilities pass each check. Only the first covers the capabilities that
+/// overlayfs lends.
 /// </summary>
 /// <param name="kernelReadsAcls">The mount has extended attributes.</param>
 internal sealed class CapabilityCheck(FileOperations files, KernelRights rights, KernelDentries names,
@@ -17,7 +18,7 @@ internal sealed class CapabilityCheck(FileOperations files, KernelRights rights,
     {
         CallRequirements requirements = new(files, request);
         Caller caller = request.Caller;
-        // A call that needs no capability is no evidence of one.
+        // If the call needs no capability now, the kernel's consent does not prove that the caller has one.
         return await requirements.ListAsync() is { } all
             && !(requirements.MayHaveLostItsCause && await NeedsNoneAsync(caller, all))
             && (await HasKernelCheckedAsync(caller, all) || await PassesAsync(caller, all));

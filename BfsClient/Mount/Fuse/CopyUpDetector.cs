@@ -3,9 +3,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Detects an overlay's copy-up, which creates a temporary file and sets its size and owner last. On local file systems
-/// that keeps setuid, setgid and capabilities, while a program's chown clears them. FUSE sends the same request for
-/// both (fuse_do_setattr), but the kernel reads the capabilities first only for a program's (notify_change).
+/// Detects the copy-up of overlayfs, which creates a temporary file and sets its size and owner last. On local file
+/// systems that keeps setuid, setgid and capabilities, while a program's chown clears them. FUSE sends the same request
+/// for both (fuse_do_setattr), but only before a program's does the kernel read the capabilities (notify_change).
 /// </summary>
 internal sealed class CopyUpDetector
 {
@@ -16,7 +16,7 @@ internal sealed class CopyUpDetector
 
     public void NoteClosed(FileHandle file) => _tmpFiles.Remove(file);
 
-    /// <summary>It gets a mode, or an extended attribute.</summary>
+    /// <summary>The file's mode or an extended attribute is being set.</summary>
     public void NoteMetadataSet(FileHandle file) => Note(file, isMetadataSet: true);
 
     public void NoteCapabilitiesRead(FileHandle file) => Note(file, isMetadataSet: false);

@@ -7,7 +7,9 @@ namespace BfsClient.Mount.Fuse;
 internal sealed class DataRequests(FileOperations files, FuseSessionOptions options, RequestTable requests,
     AttributeEncoder encoder, KernelView kernel, KernelPages pages, HandleTable handles, ReadBuffers buffers)
 {
-    /// <summary>A stream of small appends must not hold a reader for long.</summary>
+    /// <summary>
+    /// Bounds the repeats of a short read, so that a stream of small appends does not delay a reader for long.
+    /// </summary>
     private const int MaxReadAttempts = 64;
 
     public ValueTask Read(FuseRequest request, ref FuseReader reader)
@@ -50,7 +52,10 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
         }
     }
 
-    /// <summary>Such a read may pass the size that fstat shows, which "tail -f" would take for a truncation.</summary>
+    /// <summary>
+    /// A read that bypasses the page cache. If it passes the kernel's size, the attributes are invalidated, because
+    /// "tail -f" would take a smaller size from fstat for a truncation.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<int>> ReadDirectlyAsync(FuseRequest request, OpenFile file, ulong offset,
         Memory<byte> data)
@@ -66,7 +71,8 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
     }
 
     /// <summary>
-    /// The kernel fills the rest of a short read with zeros. Programs would read them if the file has grown meanwhile.
+    /// A read that fills the page cache. A short read is repeated if the file has grown meanwhile, because the kernel
+    /// pads it with zeros, which programs would then see.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<int>> ReadPagesAsync(FuseRequest request, OpenFile file, ulong offset,
@@ -90,9 +96,10 @@ internal sealed class DataRequests(FileOperations files, FuseSessionOptions opti
     }
 
     /// <summary>
-    /// The kernel takes the end of a short read for the end of the file, unless it has changed or invalidated the
-    /// attributes since its request, as it does for another short read (fuse_read_update_size). So a readahead whose
-    /// last page is gone fails. No program sees that: the kernel asks again for each page when it is needed.
+    /// Ends a short read. The kernel takes its end for the end of the file, unless the attributes have changed since
+    /// the request, as they do after another short read (fuse_read_update_size). So a readahead whose last page lies
+    /// beyond a truncation fails with ESTALE. Programs do not see that error: the kernel asks again for each page that
+    /// it needs.
     /// </summary>
     private Outcome<int> EndShortRead(OpenFile file, ulong offset, int wanted, int got)
     {

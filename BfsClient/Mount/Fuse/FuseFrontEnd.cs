@@ -148,7 +148,8 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, MountRo
     }
 
     /// <summary>
-    /// The drive was unmounted here, but the kernel still holds it: for open files, or in another namespace.
+    /// Stops serving once no file is open. The drive was unmounted here, but the kernel still holds it for open files,
+    /// or in another namespace.
     /// </summary>
     private void EndWhenUnused()
     {
@@ -177,7 +178,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, MountRo
                     StopServing("");
                     return;
                 default:
-                    // The kernel gives the same error for a request that an unmount has overtaken (fuse_dev_do_read).
+                    // A request that races with an unmount gives the same error as an abort (fuse_dev_do_read).
                     bool isMounted = MountTable.Find(options.MountPoint) is not null;
                     StopServing(isMounted ? "the kernel aborted the connection to the drive" : "");
                     return;

@@ -5,8 +5,8 @@ using BfsCore.Hosting;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// FUSE over io_uring (Documentation/filesystems/fuse/fuse-io-uring.rst): once started, requests that want a reply come
-/// through a <see cref="RingQueue"/> for each processor. All else stays with the device.
+/// FUSE over io_uring (Documentation/filesystems/fuse/fuse-io-uring.rst): once started, requests that need a reply come
+/// through a <see cref="RingQueue"/> for each processor. All other messages still use the device.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountPoint) : IFuseReplies, IDisposable
@@ -31,7 +31,7 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
     /// <summary>
     /// Must precede the reply to INIT, after which the kernel holds all calls until the rings are started.
     /// </summary>
-    /// <returns>The reason if there are none; empty on success.</returns>
+    /// <returns>Why the rings could not be opened; empty on success.</returns>
     public string Open()
     {
         try
@@ -59,7 +59,10 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
         _queues.ForEach(queue => queue.Start());
     }
 
-    /// <summary>Waits until each queue has been found empty: there is no order between processors.</summary>
+    /// <summary>
+    /// Waits until all calls made so far have arrived. Calls on different processors are not ordered, so each queue
+    /// must have been found empty.
+    /// </summary>
     public ValueTask EarlierCallsArrivedAsync()
     {
         if (!AreOpen)
@@ -87,7 +90,7 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
         Received(entry.Request());
     }
 
-    /// <summary>A reply takes the transport of its request.</summary>
+    /// <summary>Sends a reply through the ring that brought its request, or else through the device.</summary>
     public void Send(ReadOnlySpan<byte> message)
     {
         if (_unanswered.Remove(MemoryMarshal.Read<FuseOutHeader>(message).Unique, out RingEntry? entry))
@@ -101,7 +104,7 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
         }
     }
 
-    /// <summary>On the loop's own thread, unless it was called there before.</summary>
+    /// <summary>The first call must be on the loop's own thread.</summary>
     public void Dispose()
     {
         loop.DismissVisitors();

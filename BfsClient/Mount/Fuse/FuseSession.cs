@@ -14,8 +14,8 @@ namespace BfsClient.Mount.Fuse;
 internal sealed class FuseSession
 {
     /// <summary>
-    /// The kernel features that the relay uses. Not READDIRPLUS_AUTO: listings bring attributes anyway, and with it "ls
-    /// -l" looked up most files one by one (100 000 files: 5.2 s instead of 1.5 s, while a plain "ls" gained 0.1 s).
+    /// The kernel features that the relay uses. READDIRPLUS_AUTO is left out: listings bring attributes anyway, and
+    /// with it "ls -l" looks up most files one by one.
     /// </summary>
     private const FuseInitFlags Wanted = FuseInitFlags.AsyncRead | FuseInitFlags.AtomicTruncate
         | FuseInitFlags.ExportSupport | FuseInitFlags.PosixLocks | FuseInitFlags.FlockLocks | FuseInitFlags.BigWrites
@@ -152,7 +152,8 @@ internal sealed class FuseSession
         _requests.Discard(unique);
     }
 
-    /// <param name="node">As the kernel has sent it; the header has the handle.</param>
+    /// <param name="node">The node identifier as the kernel sent it. In the header it has been replaced by the
+    /// handle.</param>
     private void Serve(in FuseInHeader header, ulong node, ReadOnlySpan<byte> arguments)
     {
         FuseReader reader = new(arguments);

@@ -16,7 +16,9 @@ internal sealed record FuseSessionOptions
     /// <summary>No page caching, appends at the real end.</summary>
     public required bool Strict { get; init; }
 
-    /// <summary>If false, the first request for one gets ENOSYS, and the kernel sends no more.</summary>
+    /// <summary>
+    /// If false, the first request for an extended attribute gets ENOSYS, and the kernel sends no more.
+    /// </summary>
     public bool ExtendedAttributes { get; init; }
 
     public required int ReadaheadBytes { get; init; }
@@ -29,7 +31,7 @@ internal sealed record FuseSessionOptions
     /// <summary>The size of the kernel's pages, in which it counts the limit of a request.</summary>
     internal int PageBytes { get; init; } = Environment.SystemPageSize;
 
-    /// <summary>Of how many of the kernel's inodes the cached attributes and pages are tracked.</summary>
+    /// <summary>The most inodes for which the kernel's cached attributes and pages are tracked.</summary>
     internal int MaxNodes { get; init; } = KernelView.DefaultMaxNodes;
 
     /// <summary>How many of the kernel's dentries are tracked.</summary>

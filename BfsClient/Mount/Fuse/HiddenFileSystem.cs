@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// A file system of type fuseblk that the kernel knows, and that is mounted nowhere (fsopen(2)). It ends with this
+/// A file system of type fuseblk that exists in the kernel, but is mounted nowhere (fsopen(2)). It ends with this
 /// object or its process.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
@@ -43,7 +43,7 @@ internal sealed unsafe class HiddenFileSystem : IDisposable
 
     public void Dispose()
     {
-        // First, or the kernel would wait for replies from this very thread.
+        // Close the device first, or the kernel would wait for replies from this very thread.
         Device.Dispose();
         _keeper?.Dispose();
     }
@@ -52,8 +52,8 @@ internal sealed unsafe class HiddenFileSystem : IDisposable
         Native.Check(Native.ConfigureFileSystem(context.Number(), command, key, value), $"fsconfig {key}".TrimEnd());
 
     /// <summary>
-    /// Sends a descriptor to a socket that is never read. When a process is killed, the kernel releases its descriptors
-    /// in an arbitrary order, but those in a socket last: so the device is closed first then too.
+    /// Parks a descriptor in a socket that is never read. The kernel releases a killed process's descriptors in any
+    /// order, but those in sockets last. So the device is closed first even then.
     /// </summary>
     private static SafeHandle Keep(SafeHandle kept)
     {

@@ -3,8 +3,7 @@ using System.Runtime.InteropServices;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// An io_uring of one thread. The kernel works for it only within <see cref="Enter"/>: at no other time does it touch
-/// the buffers that it was given.
+/// An io_uring of one thread. The kernel processes it, and touches its buffers, only within <see cref="Enter"/>.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed unsafe class IoRing : IDisposable
@@ -64,7 +63,8 @@ internal sealed unsafe class IoRing : IDisposable
         (long seconds, long ticks) = Math.DivRem(timeout.GetValueOrDefault().Ticks, TimeSpan.TicksPerSecond);
         long* timespec = stackalloc long[] { seconds, ticks * TimeSpan.NanosecondsPerTick };
         long* waiting = stackalloc long[] { 0, 0, timeout is null ? 0 : (long)timespec };
-        // A request takes the kernel several steps, and it continues only while more is wanted (__io_run_local_work).
+        // The kernel needs several steps for a request, and takes them only while more completions are wanted
+        // (__io_run_local_work).
         uint wanted = timeout == TimeSpan.Zero ? _layout.CompletionCount : 1;
         int result = (int)Native.Call(EnterCall, _descriptor.Number(), Depth - FreeSlots, (nint)wanted, (nint)flags,
             (nint)waiting, 3 * sizeof(long));

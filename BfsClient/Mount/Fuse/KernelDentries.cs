@@ -7,12 +7,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Tracks the dentries that the kernel may have cached, to check those that lead to a node. A dentry is valid while the
-/// lease on its directory holds; otherwise it is looked up again. Entries stay until they expire, even after the kernel
-/// got replacements: a thread may have passed one before that.
+/// Tracks the dentries that the kernel may have cached, in order to check those that lead to a node. A dentry is valid
+/// while the lease on its directory holds; otherwise it is looked up again. An entry stays until it expires, even if
+/// the kernel has replaced it, because a thread may have walked through it before that.
 /// </summary>
 /// <param name="entryMicros">The TTL of the kernel's dentries.</param>
-/// <param name="maxEntries">At some 200 bytes each. With more, no path is trusted until these have expired.</param>
+/// <param name="maxEntries">Each takes about 200 bytes. After an overflow, no path is trusted until the kernel's
+/// dentries have expired.</param>
 internal sealed class KernelDentries(FileOperations files, long entryMicros, int maxEntries)
 {
     public const int DefaultMaxEntries = 1 << 19;
@@ -28,7 +29,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
 
     private readonly long _lifeTicks = SlackTicks + ((entryMicros + 999_999) / 1_000_000);
 
-    // The newest dentry of each node, which links the others.
+    // The newest dentry of each node: the head of a linked list of its dentries.
     private readonly Dictionary<ulong, Entry> _byNode = new(HandleComparer.Instance);
 
     // The newest entry of each place, by a hash of directory and name.
@@ -50,7 +51,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
 
     public bool IsEmpty => _count == 0 && _now >= _incompleteUntil;
 
-    /// <summary>Listings can fill the table within a TTL, so they leave the rest to lookups.</summary>
+    /// <summary>Listings could fill the table within one TTL, so the last quarter is reserved for lookups.</summary>
     public bool HasRoomForListing => _count < maxEntries - (maxEntries / 4);
 
     /// <summary>The kernel is sent a dentry.</summary>
@@ -109,7 +110,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
     public void Tick()
     {
         _now++;
-        // In a filling table, expired entries take the room of listings.
+        // Sweep once per lifetime, or at every tick while the table is filling, to make room for listings.
         if (_now % _lifeTicks != 0 && _count < maxEntries / 4)
         {
             return;
@@ -160,7 +161,8 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
     }
 
     /// <summary>
-    /// The directory that is now where the kernel last found this one. ESTALE if a symbolic link is on the way.
+    /// Finds the directory that now has the path at which the kernel last found this one. ESTALE if that path has a
+    /// symbolic link.
     /// </summary>
     public async ValueTask<Outcome<FileHandle>> ResolveAgainAsync(Caller caller, FileHandle directory)
     {
@@ -229,7 +231,9 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
 
     private Entry? Newest(ulong node) => _byNode.GetValueOrDefault(node);
 
-    /// <summary>A node's dentries are in the order of their expiry.</summary>
+    /// <summary>
+    /// A node's dentries are ordered by expiry, so a walk of its list can stop at the first that is not live.
+    /// </summary>
     private bool IsLive([NotNullWhen(true)] Entry? entry) => _now < entry?.Expires;
 
     private bool IsLeased(Entry entry) => files.Cache.LeaseHolds(entry.Place.Parent, entry.Place.Stamp);
@@ -306,7 +310,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros, int
 
         public long Expires { get; set; }
 
-        /// <summary>Until this tick a thread may have passed the name when it led to another node.</summary>
+        /// <summary>Until this tick, a thread may be using the node that this name led to before.</summary>
         public long AmbiguousUntil { get; set; }
 
         /// <summary>The last check that visited it; stale dentries may form a cycle.</summary>

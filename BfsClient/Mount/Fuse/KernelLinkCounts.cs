@@ -3,9 +3,9 @@ using BfsClient.Mount.Rpc;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Keeps the kernel from counting the removal of a name twice. It decrements its link count when the removing thread
-/// runs again (fuse_entry_unlinked), also if another thread has applied the lower count by then. At zero, link(2) fails
-/// with ENOENT without a request. Only files with several names have an entry, until the kernel forgets them.
+/// Keeps the kernel from counting the removal of a name twice. The kernel decrements its link count when the removing
+/// thread runs again (fuse_entry_unlinked), even if a reply to another thread has already lowered it. At zero, link(2)
+/// fails with ENOENT without a request. Only files with several names are tracked, until the kernel forgets them.
 /// </summary>
 internal sealed class KernelLinkCounts
 {
@@ -22,8 +22,9 @@ internal sealed class KernelLinkCounts
     public bool HasRemovals => _removals.Count > 0;
 
     /// <summary>The kernel is about to be sent these attributes.</summary>
-    /// <param name="cached">Its size of the file until then.</param>
-    /// <returns>Their link count, or the higher one that it must keep because it may be about to decrement.</returns>
+    /// <param name="cached">The kernel's size of the file before this reply.</param>
+    /// <returns>The link count to send: the file's, or the previous one if the kernel may be about to decrement
+    /// it.</returns>
     public uint NoteSent(in FileAttributes file, KernelSize cached)
     {
         ulong node = file.Handle.Packed;
@@ -52,7 +53,7 @@ internal sealed class KernelLinkCounts
     }
 
     /// <summary>The kernel asks to remove a name of the file.</summary>
-    /// <returns>Whether it knows another.</returns>
+    /// <returns>Whether the kernel knows that the file has another name.</returns>
     public bool Removing(ulong node)
     {
         if (!_files.TryGetValue(node, out Sent before) || before.Links < 2)
@@ -64,7 +65,7 @@ internal sealed class KernelLinkCounts
         return true;
     }
 
-    /// <summary>That request is about to get its reply.</summary>
+    /// <summary>The request of <see cref="Removing"/> is about to get its reply.</summary>
     /// <param name="thread">Zero if it is in another PID namespace.</param>
     public void Removed(ulong node, uint thread, bool succeeded)
     {

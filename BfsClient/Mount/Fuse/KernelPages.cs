@@ -7,10 +7,11 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Brings the kernel's pages and size of an open file up to date before a lock or an open returns. Attribute replies
-/// cannot do that: the kernel discards one that crosses a write or an invalidation, and reads on with what it has.
+/// cannot do that: the kernel discards one that races with a write or an invalidation, and keeps using its cached pages
+/// and size.
 /// <para>
-/// The size of an open file never rises through an attribute reply. The kernel would take it first and drop its pages
-/// afterwards, and meanwhile programs would read the zeros that pad the former last page.
+/// Invariant: the size of an open file never rises through an attribute reply. The kernel would apply the size first
+/// and drop its pages afterwards, and meanwhile programs would read the zeros that pad the former last page.
 /// </para>
 /// </summary>
 /// <param name="invalidate">See <see cref="FuseSession.InvalidatePages"/>.</param>
@@ -48,8 +49,8 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
     }
 
     /// <summary>
-    /// A file is being opened. The kernel invalidates its pages by itself then, but keeps the size, at which reads
-    /// would end.
+    /// Raises the kernel's size of a file that is being opened. At an open the kernel invalidates its pages, but keeps
+    /// its old size, at which reads would end.
     /// </summary>
     public ValueTask ExtendAsync(OpenFile file)
     {
@@ -66,7 +67,8 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
         FileTypes.IsRegular(file) && inodes.Find(file.Handle) is { IsInUse: true } && MayEndEarlier(file);
 
     /// <summary>
-    /// Precedes every reply with attributes. If it extends the file, the kernel discards them and asks again.
+    /// Must precede every reply with attributes. If they would extend the file, extends it first, after which the
+    /// kernel discards the reply and asks again.
     /// </summary>
     public ValueTask BeforeReplyAsync(in Outcome<FileAttributes> reply)
     {
@@ -77,15 +79,15 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
         writers.Observe(reply.Value);
         if (view.TakeMayLackWrite(reply.Value.Handle.Packed))
         {
-            // The new times would drop the pages too, but the kernel discards them if they cross the next write.
+            // The new times would drop the pages too, but the kernel discards a reply that races with the next write.
             return DropAndExtendAsync(reply.Value);
         }
         return WouldExtend(reply.Value) ? ExtendInTurnAsync(reply.Value) : default;
     }
 
     /// <summary>
-    /// Precedes the reply to a write that has bypassed the pages. Linux 6.12 drops those of its range only before the
-    /// request, so a reader may have cached the old content again, or the zeros after the old end.
+    /// Must precede the reply to a write that bypassed the page cache. Linux 6.12 drops the written range only before
+    /// the request, so a reader may have cached the old content again, or the zeros after the old end.
     /// </summary>
     public ValueTask AfterDirectWriteAsync(OpenFile file) =>
         (file.IsMappable || !file.IsOnlyOpen) && view.TakeFilled(file.Handle.Packed) ? DropAsync(file.Handle) : default;
@@ -97,7 +99,9 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
         await InvalidateAsync(file, minSize: 0);
     }
 
-    /// <summary>A request through a file shows that its open has returned, and dropped the pages if told to.</summary>
+    /// <summary>
+    /// A request on an open file proves that its open has returned, and has dropped the pages if it was told to.
+    /// </summary>
     public void NoteOpenReturned(OpenFile file)
     {
         if (file.DropsPages)
@@ -138,7 +142,10 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
         }
     }
 
-    /// <summary>The bounds already count an extension that is in progress.</summary>
+    /// <summary>
+    /// Whether the kernel's size may be below the file's. True during any invalidation, because the bounds already
+    /// include an extension in progress.
+    /// </summary>
     private bool MayEndEarlier(in FileAttributes file) =>
         _turns.ContainsKey(file.Handle.Packed) || view.SizeOf(file.Handle.Packed).Min < file.SizeBytes;
 
@@ -181,8 +188,8 @@ internal sealed class KernelPages(KernelView view, InodeTable inodes, OtherWrite
     }
 
     /// <summary>
-    /// Also waits for reads in progress, which hold page locks. Waiting for those in the kernel cannot be interrupted:
-    /// a relay that is killed meanwhile would never exit, and its mount would hang.
+    /// Waits for earlier invalidations of the file, and for reads in progress, which hold page locks. A wait for those
+    /// locks in the kernel cannot be interrupted: a relay killed meanwhile would never exit, and its mount would hang.
     /// </summary>
     private async ValueTask<Turn> TakeTurnAsync(FileHandle file)
     {

@@ -5,9 +5,10 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// The owner, mode and ACL by which the kernel checks calls on each inode. It discards attribute replies that cross a
-/// write or a lock, so it may have any that it was ever given. Only a SETATTR reply is always applied. Entries last
-/// until the kernel forgets the inode, and so take a fixed small share of what its inode cache takes.
+/// The owner, mode and ACL by which the kernel checks calls on each inode. The kernel discards attribute replies that
+/// race with a write or a lock, so it may hold any values that it was ever sent. Only a SETATTR reply is always
+/// applied. Entries last until the kernel forgets the inode, so their memory is a small, fixed fraction of its inode
+/// cache.
 /// </summary>
 internal sealed class KernelRights
 {
@@ -16,7 +17,8 @@ internal sealed class KernelRights
 
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
-    // Only for nodes whose ACL the kernel has. Apart, so that the garbage collector need not scan all entries.
+    // Only for nodes whose ACL the kernel has. A separate table, so that the garbage collector need not scan all
+    // entries.
     private readonly Dictionary<ulong, Acl> _acls = new(HandleComparer.Instance);
 
     /// <summary>Whether the kernel was sent attributes of the node, and has not evicted it since.</summary>
@@ -36,7 +38,9 @@ internal sealed class KernelRights
         (entry.Last, entry.Lookups) = (rights, entry.Lookups + lookups);
     }
 
-    /// <summary>After <see cref="NoteSent"/>: that was the reply to a SETATTR of these fields.</summary>
+    /// <summary>
+    /// Follows <see cref="NoteSent"/> for the reply to a SETATTR: the kernel certainly has these fields now.
+    /// </summary>
     public void Set(ulong node, SetAttrMask mask)
     {
         if (_entries.TryGetValue(node, out Entry entry))
@@ -90,7 +94,9 @@ internal sealed class KernelRights
     /// <summary>Whether it certainly has this owner, group and mode.</summary>
     public bool HasMode(in FileAttributes file) => Has(file, SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Mode);
 
-    /// <summary>Whether it has this ACL or none cached, in which case no check of its has needed one.</summary>
+    /// <summary>
+    /// Whether the kernel has this ACL, or has none cached, in which case none of its checks has needed one.
+    /// </summary>
     public bool HasAcl(ulong node, ReadOnlySpan<byte> list) =>
         _acls.TryGetValue(node, out Acl first) ? !first.IsAmbiguous && list.SequenceEqual(first.List) : Contains(node);
 
@@ -116,10 +122,10 @@ internal sealed class KernelRights
         return fields;
     }
 
-    /// <param name="Ambiguous">The fields of which it was sent different values.</param>
+    /// <param name="Ambiguous">The fields for which the kernel was sent different values.</param>
     private record struct Entry(FileRights Last, ulong Lookups, SetAttrMask Ambiguous);
 
-    /// <param name="List">The first ACL that it was given since it dropped its last.</param>
-    /// <param name="IsAmbiguous">It was given another one too.</param>
+    /// <param name="List">The first ACL that the kernel was sent since it last dropped the node's ACL.</param>
+    /// <param name="IsAmbiguous">The kernel was also sent a different one.</param>
     private readonly record struct Acl(byte[] List, bool IsAmbiguous);
 }

@@ -1,14 +1,14 @@
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Bounds of the size that the kernel has cached for a file. It goes on using that size when it discards an attribute
+/// Bounds on the size that the kernel has cached for a file. The kernel keeps its size when it discards an attribute
 /// reply, so a reply can only widen the bounds.
 /// </summary>
 /// <param name="Min">The kernel's size is at least this, once the calls in progress have returned.</param>
-/// <param name="MinAtWrite">The same for the size that the next write request was made with.</param>
-/// <param name="Max"><see cref="ulong.MaxValue"/> if the file's history is not known.</param>
+/// <param name="MinAtWrite">A lower bound on the kernel's size when it makes the next write request.</param>
+/// <param name="Max">An upper bound; <see cref="ulong.MaxValue"/> if the file's history is not known.</param>
 /// <param name="Latest">The size that the kernel was last given.</param>
-/// <param name="Growths">How often that has risen. <see cref="Max"/> shows no growth after a truncation.</param>
+/// <param name="Growths">How often Latest has risen. <see cref="Max"/> cannot show growth after a truncation.</param>
 internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Max, ulong Latest, long Growths)
 {
     /// <param name="isExact">The kernel has no inode for the file yet.</param>
@@ -19,14 +19,19 @@ internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Ma
     public KernelSize Offered(ulong size) =>
         new(Math.Min(Min, size), Math.Min(MinAtWrite, size), Math.Max(Max, size), size, GrowthsWith(size));
 
-    /// <summary>The same for the end of a short read. That shows no growth: the read may begin past the end.</summary>
+    /// <summary>
+    /// Like <see cref="Offered"/>, for the end of a short read. That proves no growth, as the read may begin past the
+    /// end.
+    /// </summary>
     public KernelSize EndedAt(ulong end) => Offered(end) with { Latest = Math.Min(Latest, end), Growths = Growths };
 
     /// <summary>The kernel extends the file to this size, if it has a smaller one.</summary>
     public KernelSize Raised(ulong size) =>
         new(Math.Max(Min, size), MinAtWrite, Math.Max(Max, size), Math.Max(Latest, size), GrowthsWith(size));
 
-    /// <summary>The same by a write. The inode's lock orders it before the next one.</summary>
+    /// <summary>
+    /// A write extends the file to this size. The inode's lock makes the kernel apply that before the next write.
+    /// </summary>
     public KernelSize Written(ulong end) => Raised(end) with { MinAtWrite = Math.Max(MinAtWrite, end) };
 
     /// <summary>Whether the kernel may have taken a write's offset from its size, as it does to append.</summary>

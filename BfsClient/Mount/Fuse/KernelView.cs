@@ -4,9 +4,9 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Tracks what the kernel has cached of each inode, for close-to-open: an open file must not be served from stale
-/// attributes or pages. Sending a reply proves nothing: its thread may be suspended before it applies it, while another
-/// opens the file, and the kernel ignores attributes that it requested before it applied others. So this records only
-/// what is certain. It is bounded; an evicted entry counts as stale.
+/// attributes or pages. It records only what is certain, and a sent reply is not: its thread may be suspended before it
+/// applies the reply, and the kernel ignores attributes that it requested before it applied others. The table is
+/// bounded; a node without an entry counts as stale.
 /// </summary>
 /// <param name="maxNodes">Beyond this many nodes, of some 100 bytes each, the older half is evicted.</param>
 internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
@@ -95,8 +95,7 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
     public void SizeRaised(ulong node, ulong size) => SetSize(node, SizeOf(node).Raised(size));
 
     /// <summary>
-    /// A file whose open had no FOPEN_KEEP_CACHE is read: so the open has returned, and the kernel has invalidated the
-    /// pages.
+    /// Records that the kernel has invalidated a file's pages, because an open without FOPEN_KEEP_CACHE has returned.
     /// </summary>
     /// <param name="attributes">Those of the open.</param>
     public void PagesDropped(in FileAttributes attributes)
@@ -137,7 +136,7 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
         }
     }
 
-    /// <summary>Whether that may have happened to a page since the last such question.</summary>
+    /// <summary>Whether a page may lack a write (see <see cref="NotePageWrite"/>). Clears that flag.</summary>
     public bool TakeMayLackWrite(ulong node)
     {
         if (!_entries.TryGetValue(node, out Entry entry) || !entry.MayLackWrite)
@@ -148,7 +147,7 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
         return true;
     }
 
-    /// <summary>Whether the kernel may have asked for pages of the file since the last such question.</summary>
+    /// <summary>Whether the kernel may have asked for pages of the file since the last call of this method.</summary>
     public bool TakeFilled(ulong node)
     {
         if (!_entries.TryGetValue(node, out Entry entry))
@@ -159,7 +158,7 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
         return entry.IsFilled;
     }
 
-    /// <summary>The file was written to here, so that the next open finds another change time.</summary>
+    /// <summary>The file was written through this mount, so its pages no longer match a known change time.</summary>
     public void Written(ulong node)
     {
         if (_entries.TryGetValue(node, out Entry entry))
@@ -197,7 +196,7 @@ internal sealed class KernelView(int maxNodes = KernelView.DefaultMaxNodes)
     {
         if (_entries.Count >= maxNodes && !_entries.ContainsKey(node))
         {
-            // Calls in flight concern the newer half.
+            // Evict the older half. The nodes of calls in flight are in the newer half.
             foreach ((ulong old, Entry known) in _entries)
             {
                 if (known.LastUsed < _now - (maxNodes / 2))

@@ -50,8 +50,8 @@ internal sealed class ListingRequests(FileOperations files, RequestTable request
         }
         if (plus)
         {
-            // Without a node the kernel takes only the name: for "." and "..", while the file is dirty, if it is
-            // open and has grown, and while no more dentries can be tracked.
+            // An entry without a node gives the kernel only the name. That is used for "." and "..", for a dirty file,
+            // for an open file that has grown, and while no more dentries can be tracked.
             bool known = entry.HasValidAttributes && !NameRequests.IsDots(entry.Name) && dentries.HasRoomForListing
                 && !pages.WouldExtend(entry.Attributes);
             FuseEntryOut node = known ? encoder.EntryOf(entry.Attributes) : default;

@@ -16,7 +16,10 @@ internal sealed class LockRequests(FileOperations files, RequestTable requests, 
         return reader.Ok ? requests.ReplyStatusAsync(request, SetLockAsync(request, file, wanted, waits)) : default;
     }
 
-    /// <summary>A lock passes the file's content from one holder to the next, through both kernels' caches.</summary>
+    /// <summary>
+    /// A lock's holder must see what the previous holder wrote. So pages are written back before a release, and
+    /// refreshed after a grant.
+    /// </summary>
     private async ValueTask<Errno> SetLockAsync(FuseRequest request, OpenFile file, FileLock wanted, bool waits)
     {
         if (wanted.Kind != LockKind.Exclusive)

@@ -152,7 +152,10 @@ internal sealed class NameRequests(FileOperations files, RequestTable requests, 
         return reader.Ok ? LinkAsync(request, request.SecondNode, name.ToArray()) : default;
     }
 
-    /// <summary>The kernel does not look the source up again after ENOENT, which a replaced file gives.</summary>
+    /// <summary>
+    /// Turns a first ENOENT into ESTALE. A replaced source gives ENOENT, after which the kernel would not look it up
+    /// again.
+    /// </summary>
     private async ValueTask LinkAsync(FuseRequest request, FileHandle file, byte[] name)
     {
         uint thread = request.Caller.Pid;

@@ -19,7 +19,8 @@ internal static class OpenFlagBits
     public const uint Sync = 0x1000;
 
     /// <summary>
-    /// O_DIRECT, 0x4000 on x86 and 0x10000 on ARM; each is O_DIRECTORY on the other, with which no file is opened.
+    /// O_DIRECT: 0x4000 on x86 and 0x10000 on ARM. Each value is O_DIRECTORY on the other architecture, which is never
+    /// set when a file is opened.
     /// </summary>
     private const uint Direct = 0x14000;
 

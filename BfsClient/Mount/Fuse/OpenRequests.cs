@@ -95,7 +95,7 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
             ? await files.AccessAsync(request.Caller, request.Node, AccessMask.Read) : Errno.Ok;
         Outcome<OpenFile> opened =
             refusal != Errno.Ok ? refusal : await files.OpenDirectoryAsync(request.Caller, request.Node);
-        // Removed since this call found it: it is empty.
+        // The directory was removed after this call found it, so it opens as empty.
         return opened.Error == Errno.ESTALE && request.AcceptsRemoved
             ? files.OpenDirectory(request.Caller, request.Node) : opened;
     }
@@ -215,7 +215,8 @@ internal sealed class OpenRequests(FileOperations files, FuseSessionOptions opti
         {
             encoder.InvalidateAttributes(file.Handle);
         }
-        // The first write through the pages would cost a request for the file's capabilities.
+        // A new write-only file bypasses the page cache, where its first write would cost a request for its
+        // capabilities.
         bool onlyFills = isCreation && (file.Mode & OpenMode.Write) != 0;
         // An appender must not fill pages at the kernel's end of the file: another mount may have appended too.
         file.BypassesPages =

@@ -7,10 +7,10 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Recognizes files that another mount is writing. Their readers bypass the kernel's pages, as in Sprite (Nelson et
-/// al., Caching in the Sprite Network File System, 1988): no notification reduces the kernel's size, and it shows zeros
-/// up to that size if it ignores a short read.
+/// al., Caching in the Sprite Network File System, 1988). The reason: no notification can reduce the kernel's size, and
+/// if it ignores a short read it shows zeros up to that size.
 /// </summary>
-/// <param name="wallNanos">This machine's date; null if it says nothing about the replicas'.</param>
+/// <param name="wallNanos">This machine's date; null if it cannot be compared with the replicas' clocks.</param>
 internal sealed class OtherWriters(FileOperations files, KernelView view, Func<long>? wallNanos)
 {
     /// <summary>A writer counts as active for so long after a change.</summary>
@@ -28,7 +28,8 @@ internal sealed class OtherWriters(FileOperations files, KernelView view, Func<l
     public void Observe(in FileAttributes file)
     {
         ulong node = file.Handle.Packed;
-        // A file that was idle here may have been changed long ago. Under local writes the sizes lag behind each other.
+        // Only for files in use, since an idle one may have changed long ago. And not during local writes, when the
+        // sizes differ anyway.
         if (FileTypes.IsRegular(file) && view.Knows(node) && view.SizeOf(node).Latest != file.SizeBytes
             && files.Cache.Inodes.Find(file.Handle) is { IsInUse: true, HasPendingWrites: false, MutationsInFlight: 0 }
             && !files.IsDelegated(file.Handle))
@@ -46,7 +47,8 @@ internal sealed class OtherWriters(FileOperations files, KernelView view, Func<l
             || IsSmallAndFresh(file);
 
     /// <summary>
-    /// The first open has no earlier size to compare. A small file comes with its open, so a wrong guess costs little.
+    /// Guesses from the modification time, since a first open has no earlier size to compare. A small file's data comes
+    /// with its open, so a wrong guess costs little.
     /// </summary>
     private bool IsSmallAndFresh(OpenFile file) =>
         wallNanos is not null && !file.IsWritable && file.Attributes.SizeBytes <= DataCache.MaxFileBytes

@@ -41,9 +41,9 @@ internal static class PageInvalidation
     }
 
     /// <summary>
-    /// Storing the last byte is the only notification that changes the kernel's size. Any value might overwrite what a
-    /// program has just put into that page, so the byte is given at address 0: the kernel sets the size first, and then
-    /// fails to copy it (fuse_notify_store).
+    /// Raises the kernel's size by storing the last byte, which is the only notification that does so. A real byte
+    /// might overwrite what a program has just put into that page, so its address is 0: the kernel sets the size first,
+    /// and then fails to copy the byte (fuse_notify_store).
     /// </summary>
     private static unsafe void Extend(int descriptor, FileHandle file, ulong size)
     {

@@ -7,8 +7,8 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// The kernel serves memory maps, sendfile and splice from its pages and size without asking for attributes. So the
-/// files that are open only for reading are checked every second, which costs no request while their leases hold.
-/// Those with a writer here are left alone: dropping a page may cross a write to it.
+/// files that are open only for reading are checked every second, which costs no request while their leases hold. Files
+/// with a local writer are skipped, because dropping a page may race with a write to it.
 /// </summary>
 /// <param name="later">Runs an action after about a second.</param>
 internal sealed class PageWatch(FileOperations files, KernelView view, KernelPages pages, HandleTable handles,

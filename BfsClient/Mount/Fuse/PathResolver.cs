@@ -15,7 +15,7 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
     KernelDentries dentries, KernelLinkCounts linkCounts, Action<Action> later)
 {
     /// <summary>
-    /// Bounds the lookups of a name that is replaced each time before its link is read, or its file pinned.
+    /// Bounds the lookups of a name that keeps being replaced before its link can be read or its file pinned.
     /// </summary>
     private const int MaxLookups = 64;
 
@@ -27,7 +27,8 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
     public StaleRetries Retries { get; } = new(files.Unpin);
 
     /// <summary>
-    /// Not while a call may be retried: only its lookups distinguish the thread's next call from the retry.
+    /// Dentries are not cached while a call may be retried, because only lookups distinguish a thread's next call from
+    /// its retry.
     /// </summary>
     public bool CachesDentries => options.EntryMicros > 0 && Retries.IsEmpty;
 
@@ -77,10 +78,10 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
     }
 
     /// <summary>
-    /// A name is missing in a directory that another mount has removed or moved. The kernel does not retry a call whose
-    /// ESTALE comes from looking up the name that it is to create, so the reply is ENOENT if the directory now at that
-    /// path lacks the name too. An existing entry is not returned: a program that has the old directory open would find
-    /// the new one's files in it, and might remove them.
+    /// Chooses the error for a lookup in a directory that another mount has removed or moved. If the directory now at
+    /// that path lacks the name too, that is ENOENT, because the kernel does not retry after ESTALE for a name that it
+    /// is about to create. Otherwise it is ESTALE, and never the entry: a program that has the old directory open would
+    /// see the new one's files, and might remove them.
     /// </summary>
     /// <param name="error">ESTALE if the directory was removed, else ENOENT.</param>
     public async ValueTask<Errno> LookUpInSuccessorAsync(Caller caller, FileHandle directory, byte[] name, Errno error)
@@ -161,7 +162,7 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
         if (request.AcceptsRemoved && !request.Node.IsOfSnapshot()
             && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
         {
-            // It was removed during the call, which a local file system answers like this.
+            // The file was removed during the call. Answer as a local file system would.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
         }
         Retries.Fails(request.Caller.Pid, request.Node.Packed, request.Opcode);
@@ -185,8 +186,8 @@ internal sealed class PathResolver(FileOperations files, FuseSessionOptions opti
     }
 
     /// <summary>
-    /// A thread may be halfway through a path while the relay is suspended or a request waits for the replicas. That
-    /// time does not count, so ages go by ticks and not by the clock.
+    /// Ages the entries by a second, unless a request has been waiting since the last tick. A thread may be halfway
+    /// through a path while the relay is suspended or waits for the replicas, so that time must not count.
     /// </summary>
     private void Tick()
     {

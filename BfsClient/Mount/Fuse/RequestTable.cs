@@ -28,7 +28,7 @@ internal sealed class RequestTable(IFuseReplies device, Action<FuseRequest, Errn
     public CallCounters Counters { get; } = new();
 
     /// <summary>
-    /// Whether a program may be about to call: none waits, or one has got its reply since the last check.
+    /// Whether a new call is likely soon: no call is waiting, or one has got its reply since the last check.
     /// </summary>
     public bool ExpectsCall()
     {

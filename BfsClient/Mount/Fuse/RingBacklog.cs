@@ -4,9 +4,9 @@ using System.Diagnostics;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// The calls that found all entries of a <see cref="RingQueue"/> busy. The kernel gives them no new entry, only one
-/// whose request was just answered (fuse_uring_do_register, fuse_uring_commit_fetch). If no replies come because all
-/// requests wait for locks, this class makes calls that get one.
+/// The calls that found all entries of a <see cref="RingQueue"/> busy. The kernel never gives them a newly registered
+/// entry, only one whose request was just answered (fuse_uring_do_register, fuse_uring_commit_fetch). If all requests
+/// wait for locks, none is answered. So this class makes statfs calls, whose replies free entries for the backlog.
 /// </summary>
 internal sealed class RingBacklog(string mountPoint) : IDisposable
 {
@@ -22,10 +22,10 @@ internal sealed class RingBacklog(string mountPoint) : IDisposable
 
     public void NotePossible() => DueMillis = Math.Min(DueMillis, Environment.TickCount64 + IntervalMillis);
 
-    /// <summary>An entry has got no request after its reply.</summary>
+    /// <summary>An entry got no new request after its reply, so the backlog is empty.</summary>
     public void NoteEmpty() => DueMillis = long.MaxValue;
 
-    /// <summary>On the queue's thread: the calls are made on its processor.</summary>
+    /// <summary>Must run on the queue's thread, so that the calls are made on its processor.</summary>
     public void PullIfDue(long nowMillis)
     {
         if (nowMillis < DueMillis)
@@ -37,7 +37,7 @@ internal sealed class RingBacklog(string mountPoint) : IDisposable
         Dispose();
         try
         {
-            // By another process: a relay that is killed while it waits for itself would never end.
+            // Another process makes the calls: a relay that is killed while it waits for itself would never exit.
             _caller = Process.Start(new ProcessStartInfo("stat",
                 ["-f", "-c", "", .. Enumerable.Repeat(mountPoint, CallsAtATime)])
             { RedirectStandardOutput = true, RedirectStandardError = true });

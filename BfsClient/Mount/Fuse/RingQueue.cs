@@ -5,8 +5,8 @@ using BfsCore.Hosting;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// The kernel's queue of the calls that are made on one processor, and a thread that serves it there, so that a call
-/// that is answered at once wakes no other processor. The thread enters the event loop with the requests. A request
+/// The kernel's queue of the calls made on one processor, and a thread that serves it on that processor. The thread
+/// enters the event loop with the requests, so a call that is answered at once wakes no other processor. A request
 /// holds an entry until its reply, and entries are added as needed.
 /// </summary>
 [SupportedOSPlatform("linux")]
@@ -52,7 +52,7 @@ internal sealed unsafe class RingQueue : IDisposable
 
     public void Start() => _thread.Start();
 
-    /// <summary>From within the event loop.</summary>
+    /// <summary>Queues an entry's reply for the ring's thread. Must be called within the event loop.</summary>
     public void Answer(RingEntry entry)
     {
         _answered.Enqueue(entry);
@@ -71,7 +71,7 @@ internal sealed unsafe class RingQueue : IDisposable
         }
     }
 
-    /// <summary>The loop must not keep visitors waiting.</summary>
+    /// <summary>Joins the thread, so the loop must have dismissed its visitors first.</summary>
     public void Dispose()
     {
         _hasEnded = true;
@@ -127,7 +127,7 @@ internal sealed unsafe class RingQueue : IDisposable
         }
         if (_held == _entries.Count && _answered.IsEmpty)
         {
-            // All may wait for locks, and the call that frees them for an entry.
+            // All held requests may be waiting for locks, while the call that releases those waits for an entry.
             AddEntries(_held);
             Register(_held);
             _backlog.NotePossible();
@@ -211,7 +211,7 @@ internal sealed unsafe class RingQueue : IDisposable
     {
         long now = Environment.TickCount64;
         _backlog.PullIfDue(now);
-        // Not while the kernel has yet to take something from the entries.
+        // Trim only if no submission is pending, as the kernel has yet to read its entry.
         if (now >= _trimAtMillis && _ring.FreeSlots == IoRing.Depth)
         {
             _trimAtMillis = long.MaxValue;

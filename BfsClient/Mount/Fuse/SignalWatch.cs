@@ -28,9 +28,9 @@ internal sealed class SignalWatch(FileOperations files, RequestTable requests, F
     }
 
     /// <summary>
-    /// A waiting caller got a signal. Programs do not expect a timer or SIGCHLD to interrupt file calls, so a request
-    /// is abandoned only if its caller is being killed. The kernel reports only the first signal, so these requests are
-    /// polled. A wait for a lock ends by itself at a signal; it is abandoned only if it is still there at the next
+    /// Handles an INTERRUPT. Programs do not expect a timer or SIGCHLD to interrupt file calls, so a request is
+    /// abandoned only if its caller is being killed. The kernel reports only the first signal, so such callers are
+    /// polled. A wait for a lock ends by itself at a signal; it is abandoned only if it is still pending at the next
     /// poll, as when the replicas do not answer.
     /// </summary>
     public void Interrupt(ref FuseReader reader)

@@ -4,9 +4,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Fuse;
 
 /// <summary>
-/// Recognizes system calls that the kernel retries after ESTALE, which it does only once. Requests mark neither a retry
-/// nor the end of a call: the retry is the thread's next chain of lookups, each in the directory that the last one
-/// found or, as the kernel follows ".." without a lookup, in an ancestor.
+/// Recognizes system calls that the kernel retries after ESTALE, which it does only once. FUSE requests mark neither a
+/// retry nor the end of a call. So the retry is taken to be the thread's next chain of lookups. Each lookup of a chain
+/// is in the directory that the previous one found, or in an ancestor, since the kernel follows ".." without a lookup.
 /// </summary>
 /// <param name="unpin">Takes each pinned file when its call's entry ends.</param>
 internal sealed class StaleRetries(Action<OpenInode> unpin)
@@ -14,13 +14,15 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     /// <summary>A thread's entry expires this many seconds after the last lookup of its retry.</summary>
     private const int TtlTicks = 3;
 
-    /// <summary>How many more an open or a link may wait in the kernel, for a lock that other threads have.</summary>
+    /// <summary>
+    /// Extra seconds for an open or a link, which may wait in the kernel for a lock that other threads hold.
+    /// </summary>
     private const int MaxBusyTicks = 20;
 
-    /// <summary>Of a longer path only the end is remembered.</summary>
+    /// <summary>The most lookups that are remembered for a call; of a longer path, the last ones.</summary>
     private const int MaxFound = 64;
 
-    /// <summary>More lookups of one name in a row are a program that polls it.</summary>
+    /// <summary>More lookups of one name in a row than this are taken for a program that polls it.</summary>
     private const int MaxSameLookups = 32;
 
     /// <summary>All threads outside the relay's PID namespace: their chains cannot be told apart.</summary>
@@ -51,8 +53,8 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     }
 
     /// <summary>
-    /// Whether a link may be a retry. Its two paths are two chains of lookups, so the source decides: one that the
-    /// thread has not looked up since its ESTALE comes from the kernel's cache, which a retry does not use.
+    /// Whether a link may be a retry. Its two paths form two chains of lookups, so only the source is examined. If the
+    /// thread has not looked that up since its ESTALE, it came from the kernel's cache, which a retry does not use.
     /// </summary>
     public bool MayRetryLink(uint thread, ulong source) =>
         _calls.TryGetValue(thread, out Call? call) && (call.Checked.Contains(source) || call.Checked.Count == MaxFound);
@@ -64,7 +66,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         {
             return false;
         }
-        // A name is looked up again each time that the kernel has another file under it, which other threads add to.
+        // The kernel repeats a lookup whenever it has another file under that name, which other threads can cause.
         (ulong, ulong) lookup = (parent, NameHash.KeyOf(name));
         (call.Lookup, call.SameLookups) = (lookup, lookup == call.Lookup ? call.SameLookups + 1 : 0);
         call.IsOver = thread != UnknownThread
@@ -144,7 +146,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     {
         foreach ((uint thread, Call call) in _calls)
         {
-            // An entry suspends caching, so only a call whose end shows has more time.
+            // Any entry suspends dentry caching, so extra time goes only to calls whose final request we will see.
             if (isBusy && thread != UnknownThread && call.ExpectsRequest && call.BusyTicks < MaxBusyTicks)
             {
                 call.BusyTicks++;
@@ -185,16 +187,18 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         /// <summary>The nodes of <see cref="NoteChecked"/>, also from after the chain has ended.</summary>
         public HashSet<ulong> Checked { get; } = [];
 
-        /// <summary>The one that failed.</summary>
+        /// <summary>The kind of request that failed.</summary>
         public FuseOpcode Request { get; set; }
 
-        /// <summary>The call is an open, whose end shows. Others may end at any directory without a request.</summary>
+        /// <summary>
+        /// The call is an open, so it ends with a request. Other calls may end at any directory without one.
+        /// </summary>
         public bool Opens => Request is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
 
         /// <summary>The directory of the last lookup; before the first, the node of the request that failed.</summary>
         public ulong Node { get; set; }
 
-        /// <summary>The last one: its directory, and the hash of the name.</summary>
+        /// <summary>The last lookup: its directory, and the hash of the name.</summary>
         public (ulong, ulong) Lookup { get; set; }
 
         /// <summary>How often it was repeated in a row.</summary>
@@ -203,7 +207,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         /// <summary>What the last lookup found, if the path can continue there; else 0.</summary>
         public ulong Directory { get; set; }
 
-        /// <summary>At the start, and after a symbolic link.</summary>
+        /// <summary>The next lookup may be in any directory: at the start, and after a symbolic link.</summary>
         public bool ContinuesAnywhere { get; set; } = true;
 
         /// <summary>The thread has begun another path.</summary>

@@ -8,14 +8,15 @@ namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Makes sync(2) wait for durability on kernels that send the drive no SYNCFS. Since Linux 6.18 every file system of
-/// type fuseblk gets it, so a <see cref="HiddenFileSystem"/> listens for it. Every sync on this machine waits for that
-/// one, and so does a suspend, so it exists only while a mutation may not be durable.
+/// type fuseblk gets SYNCFS, so a <see cref="HiddenFileSystem"/> listens for it. Every sync and every suspend of this
+/// machine waits for that file system, so it exists only while a mutation may not be durable.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class SyncListener : IDisposable
 {
     /// <summary>
-    /// After this the kernel gives up, within 15 s more. A relay that was frozen for a suspend never answers.
+    /// After this the kernel gives up on a request, within 15 s more. That is needed because a relay that is frozen for
+    /// a suspend never answers.
     /// </summary>
     private const ushort TimeoutSeconds = 60;
 

@@ -15,7 +15,8 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
         copyUps.NoteMetadataSet(request.Node);
         NoteChange(request.Node, name);
         reader.Require(set.Flags <= (uint)ExtendedChange.Replace, Errno.EINVAL);
-        // Older kernels pass this on from any user, unchecked: its sender would be taken for capable.
+        // Older kernels pass empty capabilities on from any user without a check, and the sender would then count as
+        // capable.
         reader.Require(!(value.IsEmpty && name.SequenceEqual(XattrNames.Capabilities)), Errno.EINVAL);
         reader.Require(value.Length <= FileLimits.MaxExtendedBytes, Errno.ENOSPC);
         return !reader.Ok ? default
@@ -77,7 +78,8 @@ internal sealed class XattrRequests(FileOperations files, RequestTable requests,
     }
 
     /// <summary>
-    /// The drive stores labels that programs set, but labels no file itself. After EOPNOTSUPP, "ls -l" asks no more.
+    /// The drive stores SELinux labels that programs set, but labels no file itself. A missing label gives EOPNOTSUPP,
+    /// after which "ls -l" stops asking.
     /// </summary>
     private async ValueTask<Outcome<int>> GetLabelAsync(FuseRequest request, Memory<byte> room)
     {
