@@ -125,7 +125,7 @@ internal sealed class Relay : IDisposable
         // Awaiters must resume on this thread, inside the event that completes their operation.
         SynchronizationContext.SetSynchronizationContext(null);
         MountResult result = new(StartSession());
-        // Of the changes that an earlier mount has saved, some may have arrived.
+        // Save what is left: some of an earlier mount's saved changes may have been delivered by now.
         return result.Succeeded ? result : SaveChanges(result);
     }
 
@@ -178,7 +178,7 @@ internal sealed class Relay : IDisposable
         long failedWrites = _stack.FailedWrites;
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
-        // The data of files that are still open cannot be saved, and may still be delayed to coalesce.
+        // Wait for dirty data first, because it cannot be saved. That of open files may still be delayed to coalesce.
         RunWhile(() => _stack.DirtyBytes > 0 && !late);
         Task closing = CloseAsync();
         RunWhileAnswered(() => (!closing.IsCompleted || _stack.BackgroundOperations > 0) && !late, s_maxSilence);
@@ -193,14 +193,16 @@ internal sealed class Relay : IDisposable
             };
     }
 
-    /// <summary>After an unmount the machines may be switched off.</summary>
+    /// <summary>
+    /// Returns the delegation and makes all changes durable, since the machines may be switched off after an unmount.
+    /// </summary>
     private async Task CloseAsync()
     {
         await _stack.CloseAsync();
         _ = await _stack.Files.WriteBackAsync();
     }
 
-    /// <param name="result">Stands unless changes can be neither delivered nor saved.</param>
+    /// <param name="result">Returned unchanged, unless changes can be neither delivered nor saved.</param>
     private MountResult SaveChanges(MountResult result)
     {
         try
@@ -237,7 +239,7 @@ internal sealed class Relay : IDisposable
     }
 
     /// <summary>Sends a command's operations, from any thread.</summary>
-    /// <param name="late">Drops those that have not been sent by then.</param>
+    /// <param name="late">Cancels the operations that have not been sent yet.</param>
     internal Task<RawReply[]> InvokeAsync(byte[][] operations, CancellationToken late) =>
         PostCall(call => Task.WhenAll(operations.Select(one => _stack.Snapshots.InvokeAsync(one, call))), late);
 

@@ -37,7 +37,7 @@ internal sealed class WaitLog(string mountPoint, Action<string> warn, Action<str
             {
                 WaitingCall first = calls.First();
                 long interval = Math.Min(2 * known?.IntervalMicros ?? FirstReminderMicros, MaxReminderMicros);
-                // Where one cause has just replaced another, the wait so far was not this one's.
+                // If this cause has just replaced another, the wait so far does not count toward it.
                 long start = known?.StartMicros ?? nowMicros - (over.Length > 0 ? 0 : first.WaitedMicros);
                 _episodes[calls.Key] = new Episode(start, nowMicros + interval, interval);
                 warn(Line(first, others: calls.Count() - 1));

@@ -12,10 +12,12 @@ namespace BfsClient.Mount;
 /// <param name="ticket">Null: the holders of locks are not named.</param>
 internal sealed class WaitWatch(ClusterInvoker cluster, MountStack stack, IFrontEnd front, SessionTicket? ticket)
 {
-    /// <summary>Shorter waits are latency.</summary>
+    /// <summary>Shorter waits are normal latency, and are not reported.</summary>
     private const long MinWaitMicros = 1_000_000;
 
-    /// <summary>A wait for a lock may last for hours.</summary>
+    /// <summary>
+    /// How often the sessions are queried again during one wait, which for a lock may last for hours.
+    /// </summary>
     private const long SessionsIntervalMicros = 8_000_000;
 
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1.5);
@@ -73,7 +75,7 @@ internal sealed class WaitWatch(ClusterInvoker cluster, MountStack stack, IFront
             return new WaitingCall(CallCounters.NameOf(call.Kind), call.Pid, call.File.Inode,
                 nowMicros - call.StartMicros, cause, reason);
         })];
-        // Programs may have been told of success, and be gone.
+        // Report stalled write-back too. Its programs may have been told of success, and have exited.
         long stalledMicros = nowMicros - _stalledSinceMicros ?? 0;
         if (isStalled && !waiting.Exists(call => call.Cause != WaitCause.Lock && call.WaitedMicros >= stalledMicros))
         {

@@ -8,10 +8,9 @@ internal sealed class UntrustedStateException(Exception cause) : Exception("back
 #pragma warning restore CA1032, CA1064
 
 /// <summary>Runs and counts tasks that no caller awaits. An exception from one is a bug.</summary>
-/// <param name="failed">
-/// Takes an exception and the tag of its task, if the mount can continue without that task. Otherwise an
-/// <see cref="UntrustedStateException"/> is thrown from the event that completed the task, and so from the event loop.
-/// </param>
+/// <param name="failed">Takes an exception and the tag of its task, if the mount can continue without that task. If
+/// null, an <see cref="UntrustedStateException"/> is thrown from the event that completed the task, and so from the
+/// event loop.</param>
 internal sealed class BackgroundWork(Action<Exception, ulong>? failed = null)
 {
     private readonly Stack<Watcher> _pool = new();

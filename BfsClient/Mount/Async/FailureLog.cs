@@ -2,7 +2,10 @@ using System.Numerics;
 
 namespace BfsClient.Mount.Async;
 
-/// <summary>Logs internal errors that the mount survives. A program that repeats one cannot fill the disk.</summary>
+/// <summary>
+/// Logs internal errors that the mount survives. It logs ever fewer, so that a program that repeats one cannot fill the
+/// disk.
+/// </summary>
 internal sealed class FailureLog(Action<string> warn)
 {
     private const int AlwaysLogged = 16;

@@ -8,7 +8,8 @@ namespace BfsClient.Mount.Rpc;
 internal static class BlockHashing
 {
     /// <summary>
-    /// The pool's threads may all be invalidating pages, and so waiting for calls that are queued behind the operation.
+    /// After this the loop's thread does the hashing. All pool threads may be invalidating pages, and so waiting for
+    /// calls that are queued behind this operation.
     /// </summary>
     private static readonly TimeSpan s_maxWaitForThread = TimeSpan.FromMilliseconds(20);
 

@@ -59,7 +59,7 @@ internal sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHand
     /// <summary>A message that says why the replicas ignore this client; null while they do not.</summary>
     internal string? Failure { get; private set; }
 
-    /// <summary>A replica was replaced, which must be saved for the next mount.</summary>
+    /// <summary>Called when a replica was replaced. The change must be saved for the next mount.</summary>
     public Action<MemberChange>? MembersChanged
     {
         get => _client.MembersChanged;
@@ -172,7 +172,8 @@ internal sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHand
             ? BlockHashing.Start(_loop, operation, TaskScheduler.Default) : null;
 
     /// <summary>
-    /// The client stops sending: new keys would take the session back from the other machine, endlessly.
+    /// Stops sending, because another machine uses this client's key. With new session keys, the two would take the
+    /// session from each other endlessly.
     /// </summary>
     private void OnSuperseded(ulong counter)
     {

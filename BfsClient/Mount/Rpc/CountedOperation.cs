@@ -11,7 +11,9 @@ internal static class CountedOperation
     /// <summary>What precedes the first change of a Changes.</summary>
     public static int BatchHeadBytes(in Credentials self) => self.EncodedBytes + sizeof(uint) + (2 * sizeof(ulong));
 
-    /// <summary>Copies an operation, so that it executes only after so many of this client's changes.</summary>
+    /// <summary>
+    /// Copies an operation, adding the number of this client's changes that must have executed before it.
+    /// </summary>
     /// <returns>The copy's length.</returns>
     public static int Write(ReadOnlySpan<byte> operation, uint count, Span<byte> counted)
     {

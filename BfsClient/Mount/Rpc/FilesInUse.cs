@@ -7,10 +7,9 @@ namespace BfsClient.Mount.Rpc;
 /// until it is released.
 /// </summary>
 /// <param name="Open">A live view of this mount's open files.</param>
-/// <param name="Expected">
-/// The file that the name is believed to have, or zero. No other regular file is freed, so those may be opened while
-/// the operation is in flight. Null if the replicas may not know this rule.
-/// </param>
+/// <param name="Expected">The file that the name is believed to lead to, or zero. The replicas free no other regular
+/// file, so other files may be opened while the operation is in flight. Null if the replicas may not know this
+/// rule.</param>
 internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle? Expected)
 {
     /// <summary>In place of the list: retain any file.</summary>
@@ -38,6 +37,8 @@ internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle? 
 
     public bool MayFree(FileHandle file) => Expected is null || Expected == file;
 
-    /// <summary>Whether a file that it <see cref="MayFree"/> is retained if it loses its last name.</summary>
+    /// <summary>
+    /// Whether a file for which <see cref="MayFree"/> is true becomes an orphan if it loses its last name.
+    /// </summary>
     public bool Retains(FileHandle file) => Open.Count > FileLimits.MaxHeldHandles || Open.Contains(file.Packed);
 }

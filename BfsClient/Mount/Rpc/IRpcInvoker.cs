@@ -17,7 +17,7 @@ internal enum Delivery : byte
     /// <summary>The result comes when the operation and all before it are durable.</summary>
     Durable = 4,
 
-    /// <summary>EDELEGATED will do as a result, so it recalls no delegation.</summary>
+    /// <summary>The caller accepts EDELEGATED as a result, so no delegation is recalled.</summary>
     NoRecall = 8,
 }
 

@@ -18,7 +18,9 @@ internal readonly record struct RawReply(Errno Status, byte[] Body)
     public static bool IsRepeatable(byte[] operation) =>
         OpOf(operation) is not (FileOp.CreateSnapshot or FileOp.RestoreSnapshot);
 
-    /// <summary>Refuses operations that would disturb a mount's session: its cache, locks or delegation.</summary>
+    /// <summary>
+    /// Sends a command's operation. Refuses those that would disturb a mount's cache, locks or delegation.
+    /// </summary>
     /// <param name="chunks">Answers a <see cref="RawFetch"/>.</param>
     public static async Task<RawReply> InvokeAsync(IRpcInvoker invoker, byte[] operation, CallToken? call,
         ChunkClient? chunks = null)

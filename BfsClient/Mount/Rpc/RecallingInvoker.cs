@@ -13,12 +13,12 @@ internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func
     Action<TimeSpan, Action> after) : IRpcInvoker
 {
     /// <summary>
-    /// Longer than the replicas wait for a dead holder. An operation that is still refused may be losing the race
-    /// against new grants, so it recalls all delegations, which suspends grants.
+    /// Longer than the replicas wait for a dead holder. An operation that is still refused after this may be losing a
+    /// race against new grants. It then recalls all delegations, which suspends grants.
     /// </summary>
     private const long StarvedMicros = (DelegationWire.SilenceSeconds + 1) * 1_000_000;
 
-    /// <summary>Fewer retries in that time show slow replicas, not a race.</summary>
+    /// <summary>With fewer retries in that time, the cause is slow replicas and not a race.</summary>
     private const int StarvedRetries = 3;
 
     private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
@@ -70,7 +70,7 @@ internal sealed class RecallingInvoker(IRpcInvoker inner, Credentials self, Func
         TimeSpan backoff = s_minBackoff;
         for (int retries = 0; ; retries++, backoff = Longer(backoff))
         {
-            // The refusal does not say whether the whole drive is delegated, which takes a Recall.
+            // A delegation of the whole drive ends only by a Recall, and the refusal does not say which kind it met.
             Errno error = retries >= StarvedRetries && nowMicros() - begunMicros > StarvedMicros
                 ? await RecallAsync(_recallAll) : await RecallDriveAsync(call);
             InvokeResult result = error != Errno.Ok ? new InvokeResult(error, 0)

@@ -9,9 +9,9 @@ using BfsCore.Messages;
 namespace BfsClient.FileSystem;
 
 /// <summary>
-/// Queue, slots and timeouts in front of a client that takes a bounded number of operations; the rest wait in FIFO
-/// order, behind those that have priority. With a soft timeout, an operation without a timely result
-/// fails with EIO and its late result is ignored. Its slot stays busy until then, since the client never gives up.
+/// A queue and timeouts in front of a client that takes a bounded number of operations. The others wait in FIFO order,
+/// behind those that have priority. With a soft timeout, an operation without a timely result fails with EIO, and its
+/// late result is ignored. Its slot stays busy until that result arrives, since the client never gives up.
 /// </summary>
 internal abstract class SlotInvoker : IRpcInvoker
 {
@@ -120,8 +120,8 @@ internal abstract class SlotInvoker : IRpcInvoker
     }
 
     /// <summary>
-    /// No result will ever come: operations fail with EIO, now and later. They do so from a timer, so that a caller
-    /// that retries cannot starve the loop.
+    /// Fails all present and future operations with EIO, because no result will ever come. They fail from a timer, so
+    /// that a caller that retries cannot starve the loop.
     /// </summary>
     protected void GiveUp()
     {
@@ -161,7 +161,7 @@ internal abstract class SlotInvoker : IRpcInvoker
             index = _slots.Count;
             _slots.Add(default);
         }
-        // Before the submission, because an unreplicated service may complete it inside the call.
+        // Fill the slot first, because an unreplicated service may complete the operation inside TrySubmit.
         _slots[index] = new Slot(invocation);
         invocation.SlotIndex = index;
         if (TrySubmit(invocation.Operation.Span, invocation.Kind, index, invocation.Hashing?.Result))

@@ -5,7 +5,7 @@ namespace BfsClient.Mount.Statistics;
 /// <summary>The calls of programs, whatever the front end. In lower case, these are the names that users see.</summary>
 internal enum CallKind
 {
-    // These only read, so the cache may answer them.
+    // The calls up to Statfs only read, so the cache may answer them.
     Lookup,
     GetAttr,
     Access,
@@ -56,7 +56,7 @@ internal sealed class CallCounters
     public static string NameOf(CallKind kind) => kind.ToString().ToLowerInvariant();
 
     /// <summary>A call has its reply.</summary>
-    /// <param name="bytes">That it has read or written.</param>
+    /// <param name="bytes">How many bytes the call has read or written.</param>
     public void Count(CallKind kind, long startMicros, bool hasWaited, bool hasFailed, int bytes)
     {
         long micros = NowMicros - startMicros;

@@ -30,7 +30,7 @@ internal sealed record Latencies(IReadOnlyList<long> Counts, long SumMicros)
         return (long)(bucket - (shift * PerDoubling) + 1) << shift;
     }
 
-    /// <summary>How many took at most so long; exact for powers of two.</summary>
+    /// <summary>How many durations were at most this long; exact for powers of two.</summary>
     public long CountUpTo(long micros) => Counts.Take(BucketOf(micros) + 1).Sum();
 
     /// <summary>The upper bound of the bucket that holds a percentile; null if nothing was counted.</summary>

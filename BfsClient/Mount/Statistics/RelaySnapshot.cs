@@ -42,7 +42,7 @@ internal sealed record RelaySnapshot
     /// <summary>The first of those, in the order of <see cref="WaitingCall.MostUrgentFirst"/>.</summary>
     public required IReadOnlyList<WaitingCall> Waiting { get; init; }
 
-    /// <summary>What this mount has seen replicas do wrong. One party's claim.</summary>
+    /// <summary>The misbehavior of replicas that this mount has seen. It is only this mount's claim.</summary>
     public required IReadOnlyList<Accusation> Misbehavior { get; init; }
 
     /// <summary>The same for withheld fragments, which a command of an earlier release would misname.</summary>
@@ -61,7 +61,7 @@ internal sealed record OperationTotals(string Name, long Calls, long Errors, lon
 /// <summary>A call of a program that has no reply yet, or write-back that no program waits for.</summary>
 /// <param name="Pid">The calling thread; 0 if unknown.</param>
 /// <param name="Inode">The file, or the directory of a name; 0 if unknown.</param>
-/// <param name="Reason">For people.</param>
+/// <param name="Reason">The cause as a sentence for the user.</param>
 internal sealed record WaitingCall(string Operation, uint Pid, uint Inode, long WaitedMicros, WaitCause Cause,
     string Reason)
 {

@@ -37,7 +37,9 @@ internal enum WaitCause
 
 internal static class WaitCauses
 {
-    /// <summary>Completes "it waits". Unlike a call's reason, it names no file, process or machine.</summary>
+    /// <summary>
+    /// The words that follow "it waits". Unlike a call's reason, they name no file, process or machine.
+    /// </summary>
     public static string Subject(this WaitCause cause) => cause switch
     {
         WaitCause.NoQuorum => "for a quorum",
