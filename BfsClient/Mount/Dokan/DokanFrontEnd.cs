@@ -75,7 +75,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
             MaxLockWaiters = Math.Clamp(Environment.ProcessorCount, 2, 16) - 1,
         };
         string label = options.Mount.Source[..Math.Min(options.Mount.Source.Length, MaxLabel)];
-        // Programs take files with the same serial number and index for one.
+        // A snapshot needs its own serial number: programs take an equal serial number and index for the same file.
         uint serial = root.Handle.IsOfSnapshot() ? options.VolumeSerial ^ root.Handle.Generation : options.VolumeSerial;
         return new DokanFrontEnd(loop, files, options.MountPoint, options.Mount.ReadOnly, front =>
             new DokanOperations(loop, files, new Volume(label, serial),
@@ -161,7 +161,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     {
         _isMounting = true;
         DokanOperations calls = _calls = operations(this);
-        // Windows uses the drive while it is mounted, and this thread answers.
+        // Mount on another thread, because Windows calls the drive during the mount, and this thread must answer.
         new Thread(() => Mount(calls)) { IsBackground = true }.Start();
     }
 
@@ -178,9 +178,9 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
             DokanInstance instance = new DokanInstanceBuilder(_library!).ConfigureOptions(o =>
             {
                 o.MountPoint = mountPoint;
-                // The library fetches requests with one thread per processor, and each waits for the replicas in turn.
-                // Requests that stay in the driver meanwhile cannot extend their timeout, so it is the longest; with
-                // batching, the first free thread fetches all of them and starts a thread for each.
+                // The library fetches requests with one thread per processor, and each may wait for the replicas. A
+                // request that stays in the driver meanwhile cannot extend its timeout, so we set the longest timeout.
+                // With batching, the first free thread fetches all requests, and starts a thread for each.
                 o.Options = DokanOptions.MountManager | DokanOptions.AllowIpcBatching | DokanOptions.UserModeLock
                     | (isReadOnly ? DokanOptions.WriteProtection : 0);
                 o.TimeOut = TimeSpan.FromMilliseconds(DokanOperations.TimeoutMillis);

@@ -38,8 +38,8 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     private volatile bool _isAbandoned;
 
     /// <summary>
-    /// How long a call waits before it extends its timeout. After the machine has slept it may be overdue, and the
-    /// driver fails it the second time that it looks, which it does every 5 s.
+    /// How long a call waits before it extends its timeout. After the machine has slept, a call may be overdue. The
+    /// driver checks every 5 s, and fails an overdue call at the second check.
     /// </summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(2);
 
@@ -272,9 +272,10 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     }
 
     /// <summary>
-    /// When an open with the right to delete is refused, Dokan's library asks for these rights on the parent. If that
-    /// succeeds, the program is told of success, and gets a handle without a context. The first answer has already
-    /// considered the parent; and programs do not ask for so little, as CreateFile always adds other rights.
+    /// Detects a retry by Dokan's library, which must be refused. When an open with the right to delete is refused, the
+    /// library asks for these rights on the parent. If that succeeded, the program would get a handle without a
+    /// context. Our first answer has already considered the parent. Programs never ask for only these rights, as
+    /// CreateFile always adds others.
     /// </summary>
     private static bool IsRetryOnParent(AccessRights rights) =>
         (rights & ~AccessRights.ReadData) == AccessRights.DeleteChild;

@@ -88,8 +88,9 @@ internal sealed unsafe class RawArguments
         s_writeTime switch { StopUpdating => true, ResumeUpdating => false, _ => null };
 
     /// <summary>
-    /// The library of Dokany 2 does not pass on whether a lock is shared or may wait. But its DOKAN_FILE_INFO is a
-    /// part of its event, which points to the driver's request. With another layout, locks are those of LockFile.
+    /// Reads whether a lock is shared or may wait, which the library of Dokany 2 does not pass on. Its DOKAN_FILE_INFO
+    /// is part of its event, which points to the driver's request. If the layout differs, assumes the options of
+    /// LockFile: exclusive, without waiting.
     /// </summary>
     private static LockOptions OptionsOfLock(byte* info)
     {

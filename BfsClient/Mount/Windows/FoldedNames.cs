@@ -16,7 +16,7 @@ internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long
     private const int MaxDirectories = 64;
 
     /// <summary>
-    /// How long local updates keep a listing valid: other clients' changes in between would go unnoticed.
+    /// How long a listing stays valid once this mount has updated it. Other clients' changes go unnoticed meanwhile.
     /// </summary>
     private const long FollowMicros = 1_000_000;
 
@@ -92,7 +92,7 @@ internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long
         }
     }
 
-    /// <summary>The oldest listing goes; one that took long counts as younger.</summary>
+    /// <summary>Evicts the oldest listing. One that took long to read counts as younger.</summary>
     private void EvictOne() => _listed.Remove(_listed.MinBy(pair => pair.Value.FollowUntil).Key);
 
     /// <param name="only">The one name whose spellings are kept; null: all.</param>
@@ -112,8 +112,9 @@ internal sealed class FoldedNames(FileOperations files, Caller caller, Func<long
 
         public long FollowUntil { get; set; }
 
-        /// <remarks>If the directory still matches its listing, the local updates were lost in a power
-        /// failure.</remarks>
+        /// <remarks>
+        /// If the directory has its old change time despite local updates, a power failure has undone them.
+        /// </remarks>
         public bool Counts(long ctime, long now) =>
             !_outdated && (_followed ? ctime != ctimeNanos && now < FollowUntil : ctime == ctimeNanos);
 

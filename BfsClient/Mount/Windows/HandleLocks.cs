@@ -11,7 +11,10 @@ namespace BfsClient.Mount.Windows;
 /// </summary>
 internal sealed class HandleLocks(FileOperations files, Caller caller)
 {
-    /// <summary>Two mounts with the same byte would exclude each other. One pair in two billion has.</summary>
+    /// <summary>
+    /// This mount's byte in each region of <see cref="ShareMode"/>. Two mounts that drew the same byte would exclude
+    /// each other; the chance is one in two billion.
+    /// </summary>
     private readonly int _ownByte = RandomNumberGenerator.GetInt32(ShareMode.RegionBytes);
 
     private readonly Dictionary<OpenedFile, Holder> _holders = [];
@@ -36,7 +39,8 @@ internal sealed class HandleLocks(FileOperations files, Caller caller)
             status = locks.Count == 0 ? Errno.Ok : await files.ReplaceLocksAsync(file.Data, owner, locks);
             _holders[file] = new Holder(owner, status == Errno.Ok ? locks : []);
         }
-        // A full drive or lock table must not keep programs from reading. Such a handle keeps nobody out.
+        // A full drive or lock table must not keep programs from reading. Such a handle only checks for conflicts, and
+        // excludes nobody.
         if (status is Errno.ENOSPC or Errno.ENOLCK or Errno.EACCES || (file.Data is null && locks.Count > 0))
         {
             status = await CheckAsync(file.File, locks);
@@ -70,7 +74,7 @@ internal sealed class HandleLocks(FileOperations files, Caller caller)
         return status;
     }
 
-    /// <summary>Only a lock with exactly this range; an exclusive one first.</summary>
+    /// <summary>Releases a lock with exactly this range, preferring an exclusive one.</summary>
     public async ValueTask<NtStatus> UnlockAsync(OpenedFile file, ulong offset, ulong length)
     {
         Ranges ranges = await EnterAsync(file.File);
@@ -89,7 +93,9 @@ internal sealed class HandleLocks(FileOperations files, Caller caller)
     public bool Forbid(OpenedFile file, ulong offset, int bytes, bool writes) =>
         _ranges.TryGetValue(file.File, out Ranges? ranges) && ranges.Forbid(file, offset, (ulong)bytes, writes);
 
-    /// <summary>The program has closed the handle. When this ends, other machines may have the file.</summary>
+    /// <summary>
+    /// The program has closed the handle. Releases its locks, so that other machines can open the file.
+    /// </summary>
     public async ValueTask ReleaseAsync(OpenedFile file)
     {
         if (_holders.Remove(file, out Holder? holder))

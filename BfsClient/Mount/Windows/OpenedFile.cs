@@ -30,8 +30,8 @@ internal sealed class OpenedFile
     public bool IsDirectory => (Place.Target.Mode & ModeBits.TypeMask) == ModeBits.Directory;
 
     /// <summary>
-    /// Its path leads through a link to a directory. Programs that delete a tree take such a link for a directory of
-    /// it, and would empty what it leads to: so nothing is deleted by such a path.
+    /// Its path leads through a symbolic link to a directory. Nothing is deleted through such a path, because programs
+    /// that delete a tree take the link for a subdirectory, and would empty its target.
     /// </summary>
     public bool IsThroughLink => Parent.Links > 0;
 }
@@ -65,7 +65,8 @@ internal readonly record struct FileDetails(System.IO.FileAttributes Attributes,
     }
 
     /// <summary>
-    /// Nobody may write it. For a directory the attribute means something else on Windows, and nothing here.
+    /// Whether it is a regular file that nobody may write. On directories, Windows' read-only attribute has another
+    /// meaning, and is not used here.
     /// </summary>
     public static bool IsReadOnly(in FileAttributes file) =>
         (file.Mode & ModeBits.TypeMask) == ModeBits.Regular && (file.Mode & AnyWrite) == 0;

@@ -10,7 +10,7 @@ namespace BfsClient.Mount.Windows;
 /// </summary>
 internal sealed class Permissions(FileOperations files, Caller caller)
 {
-    /// <summary>Immutable or append-only: neither it nor, in a directory, any name can be deleted.</summary>
+    /// <summary>Whether it is immutable or append-only. Then it cannot be deleted, nor can any name in it.</summary>
     public static bool IsProtected(in FileAttributes file) => (file.Flags & AttributeFlags.Protection) != 0;
 
     public async ValueTask<bool> MayReadAsync(FileAttributes file) => await MayAsync(file, AccessMask.Read);
@@ -20,7 +20,9 @@ internal sealed class Permissions(FileOperations files, Caller caller)
         !file.Handle.IsOfSnapshot() && !FileDetails.IsReadOnly(file) && !IsProtected(file)
         && await MayAsync(file, AccessMask.Write);
 
-    /// <summary>Why a file's name cannot be removed from its directory, apart from entries that it may have.</summary>
+    /// <summary>
+    /// Why a file's name cannot be removed from its directory. Does not check whether a directory is empty.
+    /// </summary>
     public async ValueTask<NtStatus> RefusalToDeleteAsync(FileAttributes directory, FileAttributes file)
     {
         if (file.Handle.IsOfSnapshot())

@@ -3,10 +3,10 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Windows;
 
 /// <summary>
-/// What a handle does with its file, and what it lets others do ([MS-FSA] section 2.1.5.1.2.2). The replicas know it
-/// as locks of flock(2)'s kind, on bytes above all that Linux locks. Reading, writing and deleting have a region each.
-/// A handle that does one of them locks its mount's byte of the region exclusively, and one that denies it takes a
-/// shared lock on the whole region. So only doing and denying conflict.
+/// What a handle does with its file, and what it lets others do ([MS-FSA] section 2.1.5.1.2.2). The replicas store it
+/// as locks of flock(2)'s kind, on bytes beyond any that Linux locks. Reading, writing and deleting each have a region.
+/// A handle that uses an action locks its mount's byte of that region exclusively; one that denies the action takes a
+/// shared lock on the whole region. So only using and denying conflict.
 /// </summary>
 internal readonly record struct ShareMode(FileShare Uses, FileShare Allows)
 {

@@ -62,8 +62,8 @@ internal sealed partial class WindowsFileSystem
     });
 
     /// <summary>
-    /// The pages of a file are shared by all its mappings, and Windows moves them through any one handle, whatever
-    /// rights that has.
+    /// Transfers pages through a temporary open file. All mappings of a file share its pages, and Windows transfers
+    /// them through any one handle, whatever rights that has.
     /// </summary>
     private async ValueTask<Answer<int>> PageAsync(OpenedFile file, OpenMode mode,
         Func<OpenFile, ValueTask<Answer<int>>> transfer)
@@ -156,7 +156,7 @@ internal sealed partial class WindowsFileSystem
         return error != Errno.Ok ? error : timeError;
     }
 
-    /// <summary>Waits until their disks have both.</summary>
+    /// <summary>Waits until the file's data and its time are durable.</summary>
     private async ValueTask<Errno> SyncAsync(OpenFile open)
     {
         Errno timeError = await _times.RestoreAsync(open.Handle);

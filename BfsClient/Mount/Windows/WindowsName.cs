@@ -38,7 +38,7 @@ internal static class WindowsName
         return text.ToString();
     }
 
-    /// <summary>The bytes of a name from Windows; null if it is invalid, which programs can hardly cause.</summary>
+    /// <summary>The bytes of a name from Windows; null if the name is invalid.</summary>
     public static byte[]? ToBytes(ReadOnlySpan<char> name)
     {
         if (name.Length == 0 || name.ContainsAny(s_forbidden) || name[^1] is '.' or ' ')
@@ -74,7 +74,9 @@ internal static class WindowsName
     private static bool MayStand(Rune rune, bool isLast) =>
         !rune.IsBmp || (!s_forbidden.Contains((char)rune.Value) && !(isLast && rune.Value is '.' or ' '));
 
-    /// <summary>Characters that stand for a byte. Where none needs to, U+F0xx is itself.</summary>
+    /// <summary>
+    /// Whether a character stands for a byte. U+F0xx stands for itself if that byte needs no escaping.
+    /// </summary>
     private static bool IsPrivate(Rune rune)
     {
         if (rune.Value is <= FirstPrivate or > LastPrivate)

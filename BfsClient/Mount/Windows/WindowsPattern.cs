@@ -1,8 +1,8 @@
 namespace BfsClient.Mount.Windows;
 
 /// <summary>
-/// Matches a name against a search pattern ([MS-FSA] section 2.1.4.4). Beside * and ? there are three
-/// characters into which Windows turns what DOS programs mean by "*.", "?" and ".".
+/// Matches a name against a search pattern ([MS-FSA] section 2.1.4.4). Besides * and ?, a pattern may have three
+/// wildcards into which Windows translates the "*.", "?" and "." of DOS programs.
 /// </summary>
 internal static class WindowsPattern
 {
