@@ -2,19 +2,22 @@ using BfsCore.Hosting.Storage;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>The open files of a replica's chunk store. Its directory appears with the first. Thread-safe.</summary>
+/// <summary>
+/// The open files of a replica's chunk store. The directory is created with the first file. Thread-safe.
+/// </summary>
 internal sealed class ChunkDirectory(IStorageSystem system, string replicaDirectory) : IDisposable
 {
     private readonly string _path = Path.Combine(replicaDirectory, FragmentLayout.DirectoryName);
     private readonly Dictionary<string, IPunchableFile> _files = [];
 
     /// <summary>
-    /// The files whose names this process has made durable; an earlier one may have ended before that.
+    /// The files whose directory entries this process has synced. An earlier process may have created a file and died
+    /// before that sync.
     /// </summary>
     private readonly HashSet<IPunchableFile> _durablyNamed = [];
     private readonly Lock _lock = new();
 
-    /// <summary>What the store in a replica's directory on this machine takes of the disk.</summary>
+    /// <summary>The disk space that the chunk store in a local replica's directory occupies.</summary>
     [SupportedOSPlatform("linux")]
     public static long AllocatedBytes(string replicaDirectory)
     {
@@ -63,7 +66,7 @@ internal sealed class ChunkDirectory(IStorageSystem system, string replicaDirect
         }
     }
 
-    /// <summary>Fills a span, and leaves the page cache as it was.</summary>
+    /// <summary>Fills a span from a file, without adding to the page cache.</summary>
     /// <returns>False if the file is missing, too short, or cannot be read there.</returns>
     public bool TryReadAside(string name, long offset, Span<byte> bytes)
     {

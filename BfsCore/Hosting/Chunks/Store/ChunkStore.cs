@@ -6,22 +6,37 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>How complete a replica's chunk store is. Sizes are those of the chunks' content.</summary>
+/// <summary>How complete a replica's chunk store is. Sizes count the chunks' content, not their fragments.</summary>
 /// <param name="IsKnown">The store has been compared with all of the present state.</param>
-/// <param name="MissingBytes">Chunks whose fragments it lacks, including the lost ones.</param>
-/// <param name="LagMicros">
-/// It has the fragments of all chunks that were attached longer ago, except for the lost ones.
+/// <param name="MissingBytes">
+/// The size of the chunks whose fragments this replica lacks, including the lost chunks.
 /// </param>
-/// <param name="LostBytes">Chunks that too few other replicas had when it last asked.</param>
-/// <param name="RepairedBytes">Since the start, like <paramref name="Damaged"/>.</param>
-/// <param name="Bytes">All chunks, as far as they have been compared.</param>
-/// <param name="DataFragments">The most fragments that one of them needs.</param>
+/// <param name="LagMicros">
+/// The replica has the fragments of all chunks that were attached longer ago than this, except for lost chunks.
+/// </param>
+/// <param name="LostBytes">
+/// The size of the chunks that too few other replicas had at the last attempt to repair them.
+/// </param>
+/// <param name="RepairedBytes">
+/// The size of the chunks repaired since the process started. <paramref name="Damaged"/> counts from then too.
+/// </param>
+/// <param name="Bytes">The size of all attached chunks that the survey has seen so far.</param>
+/// <param name="DataFragments">The most fragments that any of these chunks needs to be read.</param>
 internal readonly record struct ChunkHealth(bool IsKnown, long MissingBytes, long LagMicros, long LostBytes,
     long RepairedBytes, long Damaged, long Bytes, int DataFragments);
 
 /// <summary>
-/// A replica's store of fragments (docs/internals/chunks.md). It runs beside the engine, whose thread only routes its
-/// messages and reads the table.
+/// A replica's store of fragments (docs/internals/chunks.md). It runs outside the engine, whose thread only routes its
+/// messages and reads the agreed table of slots.
+///
+/// Invariants:
+/// - A fragment is accepted only for a slot that the agreed state has reserved for its writer, or in which that very
+///   chunk is attached (<see cref="FragmentIntake"/>).
+/// - A receipt is sent only for a fragment that matches its label and has been synced (<see cref="FragmentWriter"/>).
+/// - A fragment with a valid label is freed, or replaced by another, only after a saved stable checkpoint has reached
+///   <see cref="SlotState.DropNanosOf"/>: this replica's, or on a full disk that of a correct other replica
+///   (<see cref="FragmentFiles"/>, <see cref="FragmentEviction"/>).
+/// - The index is only a cache: the label on disk is read before any fragment is served or freed.
 /// </summary>
 internal sealed class ChunkStore : IDisposable
 {
@@ -37,7 +52,7 @@ internal sealed class ChunkStore : IDisposable
     private readonly FragmentWriter _writer;
     private readonly ILogger _logger;
 
-    /// <param name="table">Only to hear of its changes; <paramref name="slots"/> reads it.</param>
+    /// <param name="table">Used only to subscribe to changes. All reads go through <paramref name="slots"/>.</param>
     public ChunkStore(ClusterConfig config, IChunkHost host, IPeerKeys keys, IAgreedSlots slots, IChunkTable table,
         ChunkDirectory directory, Func<long> freeBytes, ILogger logger)
     {
@@ -67,7 +82,7 @@ internal sealed class ChunkStore : IDisposable
 
     public FragmentScrubber Scrubber { get; }
 
-    /// <summary>Is told each replica that has answered a repair with what does not match the chunk's digest.</summary>
+    /// <summary>Called for each replica whose answer to a repair does not match the chunk's digest.</summary>
     public Action<ReplicaId>? FalseAnswer { get; set; }
 
     public FragmentSeeds? Seeds { init => _server.Seeds = value; }
@@ -110,7 +125,9 @@ internal sealed class ChunkStore : IDisposable
         return true;
     }
 
-    /// <summary>A message with a <see cref="ChunkTag"/>. Any bytes are allowed.</summary>
+    /// <summary>
+    /// Handles a message that has a <see cref="ChunkTag"/>. The rest of it may be malformed or hostile.
+    /// </summary>
     public void Receive(PooledMessage pooled)
     {
         var message = new ChunkMessage(pooled);
@@ -162,6 +179,6 @@ internal sealed class ChunkStore : IDisposable
         _eviction.OnSecond();
     }
 
-    /// <summary>Once the host runs no more work.</summary>
+    /// <summary>Call only after the host has stopped running background work.</summary>
     public void Dispose() => _directory.Dispose();
 }

@@ -9,13 +9,13 @@ internal sealed class ChunkTotals
     private int _codedGroups;
     private int _codedFragments;
 
-    /// <summary>Those that have chunks.</summary>
+    /// <summary>The groups that have attached chunks.</summary>
     public IEnumerable<uint> Groups => _groups.Keys;
 
-    /// <summary>Of the chunks' content.</summary>
+    /// <summary>The size of the chunks' content.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Of one replica's fragments.</summary>
+    /// <summary>The disk space of one replica's fragments of these chunks.</summary>
     public long DiskBytes { get; private set; }
 
     /// <summary>The most fragments that any of the chunks needs; 0 without chunks.</summary>

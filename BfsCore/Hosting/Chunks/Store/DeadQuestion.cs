@@ -7,9 +7,12 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// An ASK-DEAD. Its header has the first slot and the digest of the list that follows the MACs. The DEAD repeats both.
+/// An ASK-DEAD: asks another replica which fragments in a range of slots it would drop. The header has the first slot
+/// and the digest of the list that follows the MACs. The answer, DEAD, repeats both.
 /// </summary>
-/// <param name="ReservedNanos">For each slot, the reservation of the asker's fragment; 0 if it has none.</param>
+/// <param name="ReservedNanos">
+/// For each slot, the reservation time of the asker's fragment; 0 if the asker has none.
+/// </param>
 internal sealed record DeadQuestion(uint FirstSlot, long[] ReservedNanos)
 {
     public const int Slots = 64;
@@ -30,7 +33,7 @@ internal sealed record DeadQuestion(uint FirstSlot, long[] ReservedNanos)
         return question.Digest == message.Header.Digest ? question : null;
     }
 
-    /// <summary>The caller signs and releases it.</summary>
+    /// <summary>The caller signs and releases the message.</summary>
     public ChunkMessage ToMessage(int replicas)
     {
         var message = new ChunkMessage(new PooledMessage(ChunkMessage.ShortBytes(replicas) + ListBytes));
@@ -40,7 +43,9 @@ internal sealed record DeadQuestion(uint FirstSlot, long[] ReservedNanos)
         return message;
     }
 
-    /// <summary>The DEAD of a replica: it names the fragments that it would drop if they were its own.</summary>
+    /// <summary>
+    /// Builds this replica's DEAD, which names the fragments that it would drop if they were its own.
+    /// </summary>
     public ChunkHeader AnswerFrom(IAgreedSlots slots)
     {
         long savedNanos = slots.SavedNanos;

@@ -3,11 +3,13 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>Checks slots against the disk itself, where a survey believes the index.</summary>
+/// <summary>
+/// Finds damaged fragments by reading and hashing them. <see cref="SlotSurvey"/> mostly trusts the index.
+/// </summary>
 internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
     FragmentWriter writer, SlotSurvey survey, ILogger logger)
 {
-    /// <summary>Any reader can ask for checks, so only so many run at once.</summary>
+    /// <summary>Any reader can ask for a check, so this limits how many of those run at once.</summary>
     private const int MaxHints = 4;
 
     /// <summary>A failing disk must not fill the log.</summary>
@@ -18,10 +20,10 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
     /// <summary>Listed fragments that were found damaged or missing since the start.</summary>
     public long Damaged { get; private set; }
 
-    /// <summary>Is told the slot of each of those.</summary>
+    /// <summary>Called with the slot of each fragment that <see cref="Damaged"/> counts.</summary>
     public Action<uint>? DamageFound { get; set; }
 
-    /// <summary>A reader has found no fragment of a chunk here, or a wrong one.</summary>
+    /// <summary>Checks a slot because a reader got no fragment, or a wrong one, from this replica.</summary>
     public void OnHint(ChunkHeader hint)
     {
         if (_hinted.Count < MaxHints && slots.Read(hint.Slot, 1)?[0] is { Use: SlotUse.Attached } state
@@ -31,8 +33,8 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
         }
     }
 
-    /// <summary>Has a damaged fragment repaired.</summary>
-    /// <param name="state">Of the slot, now.</param>
+    /// <summary>Verifies a slot's listed fragment. A damaged one is unlisted, so that repair rebuilds it.</summary>
+    /// <param name="state">The slot's current state.</param>
     public void Check(uint slot, SlotState state, Action ended)
     {
         (int dataFragments, bool isDamaged) = (state.Chunk.DataFragments, false);
@@ -40,7 +42,7 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
         {
             isDamaged = state.Use == SlotUse.Attached && index.Read(dataFragments, slot, 1)[0] == IndexEntry.Of(state)
                 && !files.IsIntact(state.Chunk, port.Keys.Self) && !IsMisdescribed(state);
-            // The survey may have found it first.
+            // If the entry has changed, the survey may have found the damage first. Do not count it twice.
             if (isDamaged && !index.Replace(dataFragments, slot, IndexEntry.Of(state), IndexEntry.Unverified))
             {
                 isDamaged = false;
@@ -55,7 +57,10 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
         });
     }
 
-    /// <summary>The survey has not found a listed fragment. That is no damage if the entry was outdated.</summary>
+    /// <summary>
+    /// The survey has unlisted a fragment that was not on the disk. That counts as damage only if the entry was for the
+    /// chunk that is attached now.
+    /// </summary>
     public void OnUnlisted(uint slot, IndexEntry entry)
     {
         if (slots.Read(slot, 1)?[0] is { Use: SlotUse.Attached } state && IndexEntry.Of(state) == entry)
@@ -64,7 +69,10 @@ internal sealed class FragmentAudit(ChunkPort port, IAgreedSlots slots, Fragment
         }
     }
 
-    /// <summary>Whether the listed fragment is there, and its writer has attached another digest.</summary>
+    /// <summary>
+    /// True if the slot has the listed fragment, but its writer attached a different digest that starts with the same
+    /// bytes. That is the writer's fault, not damage.
+    /// </summary>
     private bool IsMisdescribed(in SlotState state) =>
         files.ChunkIn(state.Chunk.Slot, state.Chunk.DataFragments) is { Exists: true } stored && stored != state.Chunk
         && IndexEntry.Of(state.ReservedNanos, stored) == IndexEntry.Of(state);

@@ -1,18 +1,22 @@
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// Frees dead fragments while the disk is too full for the save that would let the survey drop them, and even while the
-/// state is not whole. It passes over the store, and drops what f+1 other replicas would drop: one of them is correct,
-/// and has the saved checkpoint that the rule needs (docs/internals/chunks.md, "Dropping").
+/// Frees dead fragments when the disk is full. The survey cannot do that: it must wait for a save, which needs the
+/// space. Eviction walks through the store, even while the state is not whole, and asks the other replicas.
+///
+/// Invariant: a fragment is dropped only if f+1 other replicas would drop it. One of them is correct, and so has saved
+/// the checkpoint that the rule requires (docs/internals/chunks.md, "Dropping").
 /// </summary>
-/// <param name="witnesses">How many replicas include a correct one.</param>
+/// <param name="witnesses">f+1: the number of replicas among which one is certainly correct.</param>
 /// <param name="families">The numbers of data fragments that this cluster's chunks can have.</param>
 internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
     FragmentWriter writer, int witnesses, int[] families)
 {
     private const long AnswerMicros = 1_000_000;
 
-    /// <summary>The least time between two passes. After a longer pass, the pause is as long.</summary>
+    /// <summary>
+    /// The least pause between two passes. A pass that took longer is followed by a pause of its own length.
+    /// </summary>
     private const long PauseMicros = 3_000_000;
 
     /// <summary>Null between passes.</summary>
@@ -23,7 +27,7 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
     /// <summary>The replicas that have let a poll of this pass time out, and not answered since.</summary>
     private ulong _silent;
 
-    /// <summary>Is told each slot that was emptied.</summary>
+    /// <summary>Called for each slot that was emptied.</summary>
     public Action<uint>? Dropped { get; set; }
 
     private ulong Others => port.All & ~ChunkPort.BitOf(port.Keys.Self);
@@ -81,7 +85,7 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
         });
     }
 
-    /// <summary>On another thread.</summary>
+    /// <summary>Runs on a worker thread.</summary>
     /// <returns>Null beyond the last fragment.</returns>
     private long[]? ReadReservations(Place place)
     {
@@ -141,8 +145,9 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
     }
 
     /// <summary>
-    /// On another thread. This replica's own state may still name a fragment, so one that is listed and gone would look
-    /// like damage: it is unlisted first. But writing the index may need the space that the drop frees.
+    /// Runs on a worker thread. Unlists the fragments before it drops them: this replica's state may still name one,
+    /// and a listed fragment that is gone would look like damage. Writing the index may fail until the drop has freed
+    /// space, so the unlisting is repeated afterwards.
     /// </summary>
     private void Drop((uint Slot, long ReservedNanos)[] dead, int dataFragments)
     {
@@ -174,7 +179,7 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
         }
     }
 
-    /// <param name="Family">An index of the families.</param>
+    /// <param name="Family">An index into the array of families.</param>
     private readonly record struct Place(int Family, uint FirstSlot)
     {
         public Place Next => this with { FirstSlot = FirstSlot + DeadQuestion.Slots };
@@ -182,13 +187,13 @@ internal sealed class FragmentEviction(ChunkPort port, IAgreedSlots slots, Fragm
 
     private sealed record Poll(Place Place, DeadQuestion Question)
     {
-        /// <summary>By replica, a bit for each slot.</summary>
+        /// <summary>Each replica's answer: a bit for each slot whose fragment it would drop.</summary>
         public Dictionary<int, ulong> Answers { get; } = [];
 
-        /// <summary>A bit for each replica.</summary>
+        /// <summary>A bit for each replica that has answered.</summary>
         public ulong Answered => Answers.Keys.Aggregate(0UL, (bits, replica) => bits | ChunkPort.BitOf(replica));
 
-        /// <summary>The slots that have fragments, counted from the first.</summary>
+        /// <summary>The slots that have fragments, as offsets from the first slot.</summary>
         public IEnumerable<int> Asked =>
             Enumerable.Range(0, DeadQuestion.Slots).Where(i => Question.ReservedNanos[i] != 0);
 

@@ -5,15 +5,20 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// A replica's fragments on disk. It destroys none but by the rule of <see cref="SlotState.DropNanosOf"/>. The methods
-/// wait for the disk, are thread-safe, and throw <see cref="IOException"/>.
+/// A replica's fragments on disk. The methods wait for the disk, are thread-safe, and throw <see cref="IOException"/>.
+///
+/// Invariant: a fragment with a valid label is freed, or replaced by another chunk's, only under the rule of
+/// <see cref="SlotState.DropNanosOf"/>. For <see cref="DropDead"/>, other replicas have checked the rule.
 /// </summary>
 internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
 {
     private readonly Lock[] _slotLocks = [.. Enumerable.Range(0, 64).Select(_ => new Lock())];
 
-    /// <summary>Writes a verified fragment, whose page digests are behind it, unless its slot is occupied.</summary>
-    /// <param name="state">Of its slot, read no earlier than <paramref name="savedNanos"/>.</param>
+    /// <summary>
+    /// Writes a verified fragment, unless its slot holds another that must be kept. The buffer must have the page
+    /// digests after the message, as <see cref="FragmentCoding.Hash"/> leaves them.
+    /// </summary>
+    /// <param name="state">The slot's state, read no earlier than <paramref name="savedNanos"/>.</param>
     /// <param name="savedNanos">The agreed time of the saved stable checkpoint.</param>
     public bool TryWrite(ChunkMessage fragment, in SlotState state, long savedNanos)
     {
@@ -61,8 +66,8 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
     }
 
     /// <summary>
-    /// Writes an intact fragment over itself. After a failed sync, also in an earlier process, the page cache may have
-    /// it although the disk has not, and no further sync would write it.
+    /// Writes an intact fragment again, so that the next sync covers it. After a failed sync, even in an earlier
+    /// process, the fragment may be only in the page cache, and no later sync would write it.
     /// </summary>
     /// <returns>False if it is not intact.</returns>
     public bool TryRewrite(in ChunkId chunk, int replica)
@@ -83,8 +88,8 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
     }
 
     /// <summary>
-    /// Whether a slot has the label that the index lists, and the page digests of this replica's fragment. These are
-    /// its first and its last block; the data between them is not read.
+    /// A cheap check of an index entry: true if the slot has the label that the entry names, and the page digests of
+    /// this replica's fragment. Reads only those two ends of the fragment, not the data between them.
     /// </summary>
     public bool SeemsToHave(uint slot, int dataFragments, IndexEntry entry, int replica)
     {
@@ -106,7 +111,9 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
     /// <summary>The reservation that the label in a slot names; 0 if there is no valid one.</summary>
     public long ReservedNanosIn(uint slot, int dataFragments) => OccupantOf(slot, dataFragments)?.ReservedNanos ?? 0;
 
-    /// <summary>Where the files end that continue from a slot; that slot if they do not reach it.</summary>
+    /// <summary>
+    /// The slot at which the consecutive fragment files from this slot on end; the slot itself if no file reaches it.
+    /// </summary>
     public uint EndFrom(uint slot, int dataFragments)
     {
         (string name, long offset) = FragmentLayout.PlaceOf(slot, dataFragments);
@@ -114,7 +121,9 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
         return rest <= 0 ? slot : EndFrom(slot + (uint)((rest + slotBytes - 1) / slotBytes), dataFragments);
     }
 
-    /// <summary>The first slot from this one on, and in its file, that takes space, whatever it holds.</summary>
+    /// <summary>
+    /// The first slot from this one on, within the same file, that occupies disk space, whatever it holds.
+    /// </summary>
     public uint? NextOccupied(uint slot, int dataFragments)
     {
         (string name, long offset) = FragmentLayout.PlaceOf(slot, dataFragments);
@@ -122,7 +131,7 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
         return data < 0 ? null : slot + (uint)((data - offset) / ChunkShape.Full(dataFragments).DiskBytes);
     }
 
-    /// <summary>Returns the space of a slot's fragment, if no state can name it any more.</summary>
+    /// <summary>Frees the disk space of a slot's fragment, if no state can name it any more.</summary>
     /// <inheritdoc cref="TryWrite" path="/param"/>
     /// <returns>Null if the slot is empty now; otherwise the time that a saved checkpoint must reach.</returns>
     public long? Drop(uint slot, int dataFragments, in SlotState state, long savedNanos)
@@ -134,7 +143,7 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
         }
         lock (LockOf(slot))
         {
-            // A label may be unreadable only for a while, so a slot without one must be free.
+            // A label may be only temporarily unreadable, so without one, drop only if the table has the slot free.
             long dropNanos = OccupantOf(file, slot, dataFragments) is { } occupant
                 ? state.DropNanosOf(occupant.ReservedNanos, occupant.Chunk == state.Chunk)
                 : state.Use == SlotUse.Free ? state.FreedNanos : long.MaxValue;
@@ -147,7 +156,7 @@ internal sealed class FragmentFiles(ChunkDirectory directory, int replicas)
         }
     }
 
-    /// <summary>Returns the space of a fragment that a correct replica would <see cref="Drop"/>.</summary>
+    /// <summary>Frees a fragment that a correct other replica would <see cref="Drop"/>.</summary>
     /// <returns>False if the slot has no fragment of that reservation.</returns>
     public bool DropDead(uint slot, int dataFragments, long reservedNanos)
     {

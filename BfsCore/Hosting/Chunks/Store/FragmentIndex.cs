@@ -12,7 +12,9 @@ internal readonly record struct IndexEntry(long ReservedNanos, int Bytes, uint D
 {
     public const int SizeBytes = 16;
 
-    /// <summary>The slot takes space, and only its label says for what. No chunk has this entry.</summary>
+    /// <summary>
+    /// Marks a slot that occupies disk space, but whose content only its label can tell. It equals no chunk's entry.
+    /// </summary>
     public static IndexEntry Unverified => new(ReservedNanos: 0, Bytes: 0, DigestStart: 1);
 
     public static IndexEntry Of(long reservedNanos, in ChunkId chunk) =>
@@ -25,8 +27,9 @@ internal readonly record struct IndexEntry(long ReservedNanos, int Bytes, uint D
 }
 
 /// <summary>
-/// Lists the fragments that were synced, so that a survey reads 16 bytes for each. It is a cache that is never synced:
-/// no fragment is served or destroyed on its word. Thread-safe; the methods throw <see cref="IOException"/>.
+/// Lists the fragments that were synced, so that a survey reads only 16 bytes for each. The index is a cache and is
+/// never synced, so a fragment's label is always read before the fragment is served or destroyed. Thread-safe; the
+/// methods throw <see cref="IOException"/>.
 /// </summary>
 internal sealed class FragmentIndex(ChunkDirectory directory)
 {

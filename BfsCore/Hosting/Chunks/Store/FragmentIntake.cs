@@ -5,16 +5,16 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// Handles STORE: passes the fragments of a whole chunk on, stores this replica's, and sends receipts.
+/// Handles STORE: forwards the fragments of a whole chunk, stores this replica's own, and sends receipts.
 /// </summary>
 internal sealed class FragmentIntake(ChunkPort port, IAgreedSlots slots, FragmentWriter writer, SenderBudget budget)
 {
     /// <summary>
-    /// How long a fragment waits for this replica to execute its reservation, and how often it looks.
+    /// How long a fragment may wait for this replica to execute its reservation, and the first interval of polling.
     /// </summary>
     private const long PatienceMicros = 1_000_000, FirstPollMicros = 1_000;
 
-    /// <param name="message">Authentic.</param>
+    /// <param name="message">Already authenticated.</param>
     public void OnStore(ChunkMessage message)
     {
         if (!message.HasValidLabel(port.Replicas) || !message.IsOfWriter(port.Keys))
@@ -26,7 +26,7 @@ internal sealed class FragmentIntake(ChunkPort port, IAgreedSlots slots, Fragmen
         bool isWhole = message.Header.Targets != 0;
         int bodyBytes = isWhole ? shape.Blocks * ChunkShape.BlockBytes : shape.FragmentBytes;
         int cost = PooledMessage.CostOf(message.Pooled.Length);
-        // Only a writer makes a replica pass a chunk on, so nothing circulates.
+        // Forward a chunk only if it comes from its writer, so that no chunk can circulate among the replicas.
         if (message.Body.Length != bodyBytes || (isWhole && sender != message.Label.Client)
             || !budget.TryTake(sender, cost))
         {
@@ -51,8 +51,13 @@ internal sealed class FragmentIntake(ChunkPort port, IAgreedSlots slots, Fragmen
         });
     }
 
-    /// <summary>A relay waits for the reservation too, because the others charge what it passes on to it.</summary>
-    /// <param name="targets">Of a whole chunk; null for a fragment.</param>
+    /// <summary>
+    /// Stores a fragment, or forwards a whole chunk, once the agreed state admits it. Forwarding waits for that too,
+    /// because the receivers charge the forwarded fragments to this replica's <see cref="SenderBudget"/>.
+    /// </summary>
+    /// <param name="targets">
+    /// For a whole chunk, the replicas that are to get fragments; null for a single fragment.
+    /// </param>
     private void Admit(ChunkMessage message, ulong? targets, Action ended, long waitedMicros)
     {
         (ChunkId chunk, ChunkLabel label) = (message.Chunk, message.Label);
@@ -81,7 +86,8 @@ internal sealed class FragmentIntake(ChunkPort port, IAgreedSlots slots, Fragmen
         void Answer(WriteResult result)
         {
             ended();
-            // A faulty relay may have changed the fragment, and the writer then sends it again.
+            // Do not refuse a corrupt fragment: a faulty forwarder may have changed it, and silence makes the writer
+            // send it again.
             if (result != WriteResult.Corrupt)
             {
                 port.Send(label.Client,
@@ -90,7 +96,9 @@ internal sealed class FragmentIntake(ChunkPort port, IAgreedSlots slots, Fragmen
         }
     }
 
-    /// <summary>The slowest replica may get its fragment after the chunk was attached.</summary>
+    /// <summary>
+    /// Also admits the fragment of an attached chunk, because it may reach the slowest replica after the Attach.
+    /// </summary>
     private static bool Admits(in SlotState state, in ChunkLabel label, in ChunkId chunk) =>
         state.ReservedNanos == label.ReservedNanos && state.Use switch
         {

@@ -34,8 +34,8 @@ internal static class FragmentLayout
     }
 
     /// <summary>
-    /// Blocks of a fragment as an unsigned FRAGMENT, of which only the label is verified; null if the slot has another
-    /// chunk, or cannot be read. The caller releases it.
+    /// Reads blocks of a fragment as an unsigned FRAGMENT, and verifies only the label. Null if the slot has another
+    /// chunk, or cannot be read. The caller releases the message.
     /// </summary>
     /// <param name="fetch">What is wanted; blocks beyond the fragment are left out.</param>
     public static ChunkMessage? Read(IStorageFile file, in ChunkHeader fetch, int replicas)

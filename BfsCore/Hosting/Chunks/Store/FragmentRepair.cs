@@ -3,7 +3,18 @@ using BfsCore.Messages;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>Rebuilds the fragments that the survey finds missing, one group of slots after the other.</summary>
+/// <summary>
+/// Rebuilds the fragments that <see cref="SlotSurvey"/> finds missing. For each, it first tries to rewrite an intact
+/// copy from its own disk. Otherwise it fetches the fragment, or k others to decode it from, or as a last resort a
+/// seed. A group with failures is retried after a backoff.
+///
+/// Invariants:
+/// - One group of slots is repaired at a time, with at most <see cref="MaxInFlight"/> slots in flight. Each slot's
+///   repair ends with exactly one call of <see cref="End"/>.
+/// - A fetched fragment is stored only if the slot still has the same chunk, and the fragment matches its digest in the
+///   label.
+/// - A chunk that its writer coded or described inconsistently is marked in the index, so that it is not tried again.
+/// </summary>
 internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, FragmentIndex index, FragmentWriter writer,
     SlotSurvey survey, ChunkFetcher fetcher)
 {
@@ -11,15 +22,20 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
 
     private const int MaxFailuresInRow = 4 * MaxInFlight;
 
-    /// <summary>A fragment of a new chunk is usually on its way.</summary>
+    /// <summary>
+    /// How long a fragment must be missing before repair begins. That of a new chunk is usually still in transit.
+    /// </summary>
     private const long DelayMicros = 900_000;
 
     private const long FirstRetryMicros = 2_000_000;
 
-    /// <summary>Replicas and disks come back. What too few replicas have was probably never stored.</summary>
+    /// <summary>
+    /// The longest backoffs. Transient failures get the short one, because replicas and disks come back. Lost chunks
+    /// get the long one, because they were probably never stored.
+    /// </summary>
     private const long MaxRetryMicros = 30_000_000, MaxRetryOfLostMicros = 3_600_000_000;
 
-    /// <summary>STARTED is sent once a second, so often: the first may precede their keys.</summary>
+    /// <summary>Send STARTED this many times, once a second, because peers may lack our session key at first.</summary>
     private const int Announcements = 5;
 
     private readonly SortedDictionary<uint, Failure> _failures = [];
@@ -32,21 +48,24 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
     private long _nextStartMicros;
     private int _announced;
 
-    /// <summary>What an attempt on a group has left.</summary>
-    /// <param name="LostBytes">Of chunks that too few replicas have.</param>
-    /// <param name="IsTransient">Replicas did not answer, or this one could not write.</param>
-    /// <param name="ResumeSlot">Where it has given up, and the next attempt begins.</param>
+    /// <summary>The failures of one attempt to repair a group, and when to retry.</summary>
+    /// <param name="LostBytes">The size of the chunks that too few replicas have.</param>
+    /// <param name="IsTransient">Other replicas did not answer, or this replica could not write.</param>
+    /// <param name="ResumeSlot">The slot at which the attempt gave up. The next attempt begins there.</param>
     private readonly record struct Failure(int Chunks, long LostBytes, bool IsTransient, long BackoffMicros = 0,
         long RetryMicros = 0, uint ResumeSlot = 0);
 
-    /// <summary>The content of the chunks whose fragments were rebuilt since the start.</summary>
+    /// <summary>The size of the chunks whose fragments were rebuilt since the process started.</summary>
     public long RepairedBytes { get; private set; }
 
-    /// <summary>The content of a group's chunks that too few replicas had at the last attempt.</summary>
+    /// <summary>The size of a group's chunks that too few replicas had at the last attempt.</summary>
     public long LostBytesOf(uint group) => Math.Min(_failures.GetValueOrDefault(group).LostBytes,
         survey.Shortfalls.GetValueOrDefault(group).Bytes);
 
-    /// <summary>Shortens the backoff for lost chunks. However often a replica says so, a pause remains.</summary>
+    /// <summary>
+    /// Retries lost chunks sooner, because the peer may have their fragments. The backoff never falls below
+    /// <see cref="MaxRetryMicros"/>, however often a peer sends STARTED.
+    /// </summary>
     public void OnPeerStarted()
     {
         foreach ((uint group, Failure failure) in _failures.Where(one => one.Value.BackoffMicros > MaxRetryMicros)
@@ -111,7 +130,7 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
     {
         if (_failuresInRow >= MaxFailuresInRow && _waiting.TryPeek(out uint resume))
         {
-            // The others would probably fail in the same way, each after its timeouts.
+            // Give up on the remaining slots: they would probably fail in the same way, each after its timeouts.
             _present = _present with { Chunks = _present.Chunks + _waiting.Count, ResumeSlot = resume };
             _waiting.Clear();
         }
@@ -126,7 +145,7 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
         }
     }
 
-    /// <summary>Keeps to transferMegabytesPerSecond, at a whole chunk for each repair.</summary>
+    /// <summary>Paces repairs to transferMegabytesPerSecond, counting each as a chunk of full size.</summary>
     private long NextPauseMicros()
     {
         int megabytes = slots.Settings.TransferMegabytesPerSecond;
@@ -140,7 +159,7 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
         _failures.Remove(group, out Failure before);
         if (_present.Chunks > 0)
         {
-            // An attempt for other chunks of the group does not count as a retry.
+            // An early attempt, made because the number of missing chunks changed, does not double the backoff.
             int factor = port.Host.NowMicros >= before.RetryMicros ? 2 : 1;
             long backoff = Math.Clamp(factor * before.BackoffMicros, FirstRetryMicros,
                 _present.IsTransient ? MaxRetryMicros : MaxRetryOfLostMicros);
@@ -148,7 +167,7 @@ internal sealed class FragmentRepair(ChunkPort port, IAgreedSlots slots, Fragmen
         }
         survey.Examine(group, missing =>
         {
-            // New chunks of this group get their time to arrive.
+            // Go on at once only if the group is complete. Otherwise wait, so that new chunks have time to arrive.
             _group = null;
             if (missing?.Count == 0)
             {

@@ -3,8 +3,8 @@ using BfsCore.Hosting.Storage;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// The other replicas' fragments, on the machine that has founded a cluster on another's coded data. Its own fragment
-/// alone would let them rebuild nothing. Thread-safe.
+/// The other replicas' fragments, kept by the replica that founded this cluster from an earlier one's drive. The others
+/// fetch theirs from here, because they could not rebuild them from the founder's one coded fragment. Thread-safe.
 /// </summary>
 internal sealed class FragmentSeeds(IStorageSystem system, string replicaDirectory, int replicas)
 {

@@ -4,19 +4,20 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// Answers FETCH. The chunk's digest is the asker's proof that it may read. The asker verifies the data, so this hashes
-/// only what a crash or a full disk may have torn: a correct replica must not be accused of that.
+/// Answers FETCH. Knowing the chunk's digest is the asker's proof that it may read. The asker verifies the data, so the
+/// server hashes only seeds and unlisted fragments. A crash or a full disk may have torn those, and serving them would
+/// get a correct replica accused.
 /// </summary>
 internal sealed class FragmentServer(ChunkPort port, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
     FragmentWriter writer, SenderBudget budget)
 {
-    /// <summary>Is told each FETCH that has found no fragment.</summary>
+    /// <summary>Called for each FETCH that found no fragment.</summary>
     public Action<ChunkHeader>? Lacked { get; set; }
 
-    /// <summary>Null where there are none.</summary>
+    /// <summary>Null unless this cluster continues an earlier one.</summary>
     public FragmentSeeds? Seeds { get; set; }
 
-    /// <param name="fetch">Authentic.</param>
+    /// <param name="fetch">Already authenticated.</param>
     public void OnFetch(ChunkHeader fetch)
     {
         int cost = Math.Min((fetch.Blocks + 3) * ChunkShape.BlockBytes, ChunkId.MaxBytes);
@@ -43,14 +44,15 @@ internal sealed class FragmentServer(ChunkPort port, IAgreedSlots slots, Fragmen
         });
     }
 
-    /// <summary>On another thread.</summary>
+    /// <summary>Runs on a worker thread.</summary>
     private ChunkMessage? Read(in ChunkHeader fetch, in SlotState state)
     {
         if (fetch.Targets != 0)
         {
             return fetch.Sender < port.Replicas ? ReadSeed(fetch) : null;
         }
-        // A listed fragment was synced, and only eviction drops one that the state names: it unlists first.
+        // A listed fragment is whole: it was synced, and eviction, which alone drops fragments that the state still
+        // names, unlists them first.
         bool isWhole = state.Use == SlotUse.Attached && state.Chunk.Digest == fetch.Digest
             && index.Read(fetch.DataFragments, fetch.Slot, 1)[0] == IndexEntry.Of(state);
         if (files.Read(fetch) is not { } answer)

@@ -15,13 +15,16 @@ internal enum WriteResult
 }
 
 /// <summary>
-/// Verifies and writes fragments in the background. All that are written during one sync share the next.
+/// Verifies and writes fragments in the background. All fragments that are written during one sync share the next.
+///
+/// Invariant: a fragment is listed in the index and reported as durable only after it has matched its digest and has
+/// been synced. It is not reported as durable if a loss (<see cref="NoteLoss"/>) was noted since its write began.
 /// </summary>
-/// <param name="freeBytes">This replica's share of the disk's free space. For any thread.</param>
+/// <param name="freeBytes">This replica's share of the disk's free space. Called on any thread.</param>
 internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
     Func<long> freeBytes, ILogger logger)
 {
-    /// <summary>The last of a disk is left to the image and the log, without which the replica would stop.</summary>
+    /// <summary>Leave this much free for the image and the log, without which the replica would stop.</summary>
     private const long MinFreeBytes = 16 << 20;
 
     private const long WarningMicros = 60_000_000;
@@ -33,19 +36,21 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
     /// <summary>Counts the events that may have lost unsynced writes. A write that overlaps one fails.</summary>
     private long _losses;
 
-    /// <param name="Losses">When its write began.</param>
+    /// <param name="Losses">The count of losses when the write began.</param>
     private readonly record struct Written(ChunkId Chunk, long ReservedNanos, long Losses, Action<WriteResult> Ended);
 
-    /// <summary>Is told each slot whose entry in the index has changed.</summary>
+    /// <summary>Called for each slot whose fragment is now durable and listed in the index.</summary>
     public Action<uint>? Listed { get; set; }
 
-    /// <summary>Is told each slot that may have got a fragment, but no entry.</summary>
+    /// <summary>
+    /// Called for each slot whose write or sync failed: it may hold a fragment that the index does not list.
+    /// </summary>
     public Action<uint>? Failed { get; set; }
 
     /// <summary>
     /// Stores this replica's fragment, which has a valid label and the right length, and releases it.
     /// </summary>
-    /// <param name="state">Of its slot, now.</param>
+    /// <param name="state">The current state of the fragment's slot.</param>
     public void Write(ChunkMessage fragment, SlotState state, Action<WriteResult> ended)
     {
         (ChunkId chunk, long savedNanos) = (fragment.Chunk, slots.SavedNanos);
@@ -81,7 +86,7 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
     }
 
     /// <summary>Stores an attached chunk's fragment again, if its slot has it intact.</summary>
-    /// <param name="lacked">Is called instead of <paramref name="ended"/> if it has not.</param>
+    /// <param name="lacked">Called instead of <paramref name="ended"/> if the slot has no intact fragment.</param>
     public void Rewrite(SlotState state, Action<WriteResult> ended, Action lacked)
     {
         var written = new Written(state.Chunk, state.ReservedNanos, _losses, ended);
@@ -99,11 +104,11 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
         });
     }
 
-    /// <summary>What is being written, or is not synced yet, may be lost: it is neither listed nor confirmed.</summary>
+    /// <summary>Fails all writes that are in progress or not yet synced, because their data may be lost.</summary>
     public void NoteLoss() => _losses++;
 
     /// <summary>Runs work on the files in the background, and logs its failure.</summary>
-    /// <param name="ended">Is told whether it has succeeded.</param>
+    /// <param name="ended">Gets true if the work succeeded.</param>
     public void Run(Action work, Action<bool> ended)
     {
         Exception? failure = null;
@@ -156,7 +161,7 @@ internal sealed class FragmentWriter(ChunkPort port, IAgreedSlots slots, Fragmen
             _isSyncing = false;
             if (!isSynced)
             {
-                // Linux reports a failed writeback once, and it may concern what was written meanwhile.
+                // Linux reports a failed writeback only once, and it may also concern writes made during this sync.
                 NoteLoss();
             }
             SyncIfDue();

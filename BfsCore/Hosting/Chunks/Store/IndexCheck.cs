@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Chunks;
 /// <param name="self">This replica's number.</param>
 internal sealed class IndexCheck(FragmentFiles files, FragmentIndex index, int self)
 {
-    /// <summary>Lists the occupied slots that have no entry as unverified: a crash can keep them out.</summary>
+    /// <summary>Lists occupied slots that have no entry as unverified. A crash can lose a fragment's entry.</summary>
     public void ListOccupied(uint first, int count, int dataFragments)
     {
         IndexEntry[] entries = index.Read(dataFragments, first, count);
@@ -23,8 +23,9 @@ internal sealed class IndexCheck(FragmentFiles files, FragmentIndex index, int s
     }
 
     /// <summary>
-    /// Unlists the fragments that are not there. It looks at all only if the last or the newest one is absent, as in a
-    /// file that was removed, emptied or cut short, is an older copy, or is another replica's.
+    /// Unlists the fragments that are not on the disk. It samples the last and the newest fragment, and checks all only
+    /// if one of these is absent. That detects a file that was removed, emptied or cut short, an older copy, and
+    /// another replica's file.
     /// </summary>
     /// <param name="unlisted">Receives their slots, with the former entries.</param>
     public void UnlistAbsent(uint first, int count, int dataFragments, List<(uint Slot, IndexEntry Entry)> unlisted)

@@ -5,7 +5,7 @@ internal sealed class SenderBudget
 {
     private const long MaxOfOneBytes = 32 << 20, MaxOfAllBytes = 96 << 20;
 
-    /// <summary>Each sender may have so much however much the others have.</summary>
+    /// <summary>Each sender may always use this much, however much the others use.</summary>
     private const long OwnBytes = 2 << 20;
 
     private readonly Dictionary<int, long> _taken = [];

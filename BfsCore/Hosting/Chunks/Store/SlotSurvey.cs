@@ -3,16 +3,27 @@ using BfsCore.Chunks;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>The attached chunks of a group of slots whose fragments this replica lacks.</summary>
-/// <param name="Bytes">Of their content.</param>
-/// <param name="SinceMicros">Since when the group has lacked any, as far as this process knows.</param>
-/// <param name="ChangedMicros">When the change that it was then examined for was noted.</param>
+/// <param name="Bytes">The size of these chunks' content.</param>
+/// <param name="SinceMicros">
+/// When the survey first found this shortfall. It restarts once all chunks that were missing have arrived.
+/// </param>
+/// <param name="ChangedMicros">When we learned of the change that revealed this shortfall.</param>
 /// <param name="NewestNanos">The latest reservation among these chunks.</param>
 internal readonly record struct Shortfall(int Chunks, long Bytes, long SinceMicros, long ChangedMicros,
     long NewestNanos);
 
 /// <summary>
-/// Compares the agreed table with the index, a group of slots at a time. It drops what no state can name any more, and
-/// counts what is missing. Its memory has a few numbers for each group.
+/// Compares the agreed table with the index, one group of slots at a time. It drops the fragments that no state can
+/// name any more, and counts the missing ones for <see cref="FragmentRepair"/>. It keeps only a few numbers for each
+/// group in memory. A round examines the groups that have changed; a pass is a round over all groups.
+///
+/// Invariants:
+/// - A changed group stays due until an examination that began after the change has succeeded. Until then,
+///   <see cref="ExaminedMicros"/> does not advance beyond the time at which the change was noted.
+/// - One round runs at a time, but repair may call <see cref="Examine"/> during it. If an examination ends after one
+///   that began later, its group is due again.
+/// - Fragments are freed only through <see cref="FragmentFiles.Drop"/>, which reads the label on disk. So a wrong index
+///   cannot destroy a fragment.
 /// </summary>
 /// <param name="families">The numbers of data fragments that this cluster's chunks can have.</param>
 internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFiles files, FragmentIndex index,
@@ -20,7 +31,9 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
 {
     public const int GroupSlots = 1024;
 
-    /// <summary>Between groups, whose part of the table the engine's thread reads.</summary>
+    /// <summary>
+    /// The pause between two groups. It leaves time to the engine, whose thread reads each group's part of the table.
+    /// </summary>
     private const long PauseMicros = 5_000;
 
     /// <summary>The least time between two requests for a save.</summary>
@@ -40,7 +53,7 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
     private bool _isPassRunning;
     private long _nextSaveMicros;
 
-    // When the first of the changed groups was noted, and the first of those in the running round.
+    // When the oldest change was noted that waits for the next round, and the oldest that the running round covers.
     private long _changedMicros = host.NowMicros;
     private long _roundMicros = long.MaxValue;
 
@@ -50,27 +63,33 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
 
     public IReadOnlyDictionary<uint, Shortfall> Shortfalls => _shortfalls;
 
-    /// <summary>All groups were examined since the start or the last state transfer.</summary>
+    /// <summary>
+    /// True once a pass has ended since the start, the last rollback or state transfer, and the last removal of files.
+    /// A group whose examination failed in that pass is still due.
+    /// </summary>
     public bool IsComplete => !_isAllDue && !_isPassRunning;
 
     public ChunkTotals Totals { get; } = new();
 
-    /// <summary>Is told each slot whose listed fragment was not on the disk, with its former entry.</summary>
+    /// <summary>Called for each slot whose listed fragment was not on the disk, with the former entry.</summary>
     public Action<uint, IndexEntry>? Unlisted { get; set; }
 
-    /// <summary>When the oldest change was noted that may not have been examined; or else the present.</summary>
+    /// <summary>All changes that were noted before this time have been examined.</summary>
     public long ExaminedMicros => Math.Min(host.NowMicros, Math.Min(_changedMicros, _roundMicros));
 
     public void NoteChange(uint slot) => NoteChange(slot / GroupSlots, host.NowMicros);
 
-    /// <summary>A failed write or a damaged index also leaves fragments unlisted.</summary>
+    /// <summary>
+    /// Has the index of a slot's group compared with the files again, because a failed write or a damaged index can
+    /// leave fragments unlisted.
+    /// </summary>
     public void SearchAgain(uint slot)
     {
         _searched.Remove(slot / GroupSlots);
         NoteChange(slot);
     }
 
-    /// <summary>Files of the store were removed.</summary>
+    /// <summary>Has the whole index compared with the files again, because files of the store were removed.</summary>
     public void SearchAllAgain()
     {
         _searched.Clear();
@@ -123,7 +142,7 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
                 Totals.Set(group, states);
                 Record(group, [.. missing.Select(slot => states[slot % GroupSlots])], dropNanos);
             }
-            // If it was overtaken, it may have replaced newer findings.
+            // Examine again after a failure, or if a later examination ended first: we may have overwritten its result.
             if (!isDone || number < _lastEnded)
             {
                 NoteChange(group, ExaminedMicros);
@@ -143,7 +162,8 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
     {
         long savedNanos = slots.SavedNanos;
         _changed.UnionWith(_awaitingSave.Where(group => group.Value <= savedNanos).Select(group => group.Key));
-        // A reservation that a power failure has undone may be later than any batch since.
+        // Ask for a save only if it can reach the time that a drop waits for. A reservation that a power failure has
+        // undone may be later than the present state.
         if (host.NowMicros >= _nextSaveMicros && _awaitingSave.Values.Any(due => due > savedNanos && due <= nowNanos))
         {
             _nextSaveMicros = host.NowMicros + SaveMicros;
@@ -172,7 +192,10 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
         ExamineNext();
     }
 
-    /// <summary>A power failure may have undone the reservations of the last fragments.</summary>
+    /// <summary>
+    /// The slot at which the stored fragments end. That may be beyond the table's end, because a power failure may have
+    /// undone the last reservations.
+    /// </summary>
     private uint StoredEnd()
     {
         try
@@ -181,7 +204,7 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Examining any group reports it.
+            // The examination of any group will report the error.
             return 0;
         }
     }
@@ -200,7 +223,10 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
         }
     }
 
-    /// <summary>The index may be unwritable, which must not keep the group from being examined.</summary>
+    /// <summary>
+    /// Compares a group's index with the files, unless that is done already. It calls back even after a failure,
+    /// because an unwritable index must not keep the group from being examined.
+    /// </summary>
     private void Search(uint group, Action ended)
     {
         if (!_searched.Add(group))
@@ -227,8 +253,10 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
         });
     }
 
-    /// <summary>On another thread.</summary>
-    /// <returns>The least time for which a fragment waits to be dropped.</returns>
+    /// <summary>
+    /// Collects the slots whose fragments are missing, and drops dead fragments. Runs on a worker thread.
+    /// </summary>
+    /// <returns>The earliest time that a saved checkpoint must reach before another fragment can be dropped.</returns>
     private long Compare(uint first, int dataFragments, SlotState[] states, long savedNanos, List<uint> missing)
     {
         IndexEntry[] entries = index.Read(dataFragments, first, states.Length);
@@ -238,7 +266,8 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
             (uint slot, SlotState state, IndexEntry entry) = (first + (uint)i, states[i], entries[i]);
             bool isListed = entry == IndexEntry.Of(state) || entry == IndexEntry.Of(state).AsInconsistent();
             long dropNanos = entry == default ? long.MaxValue : state.DropNanosOf(entry.ReservedNanos, isListed);
-            // A fragment that its Attach contradicts is dropped first: repair would replace its entry.
+            // If the writer attached another chunk than it stored, report the slot as missing only once the stored
+            // fragment can be dropped. Repair would overwrite that fragment's index entry.
             bool isKept = entry.ReservedNanos == state.ReservedNanos && dropNanos > savedNanos;
             if (state.Use == SlotUse.Attached && state.Chunk.DataFragments == dataFragments && !isKept)
             {
@@ -249,7 +278,7 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
                 earliest = Math.Min(earliest, dropNanos);
                 continue;
             }
-            // If the slot stays occupied, it has another fragment than the entry says.
+            // If Drop keeps the occupant, the entry did not describe it: mark the slot as unverified.
             long? occupantNanos = files.Drop(slot, dataFragments, state, savedNanos);
             index.Replace(dataFragments, slot, entry, occupantNanos is null ? default : IndexEntry.Unverified);
             earliest = Math.Min(earliest, occupantNanos ?? long.MaxValue);
@@ -259,7 +288,8 @@ internal sealed class SlotSurvey(IChunkHost host, IAgreedSlots slots, FragmentFi
 
     private void Record(uint group, SlotState[] missing, long dropNanos)
     {
-        // Under a busy writer some fragment is often on its way, but never the same one.
+        // A shortfall continues only if an old chunk is still missing. Under a busy writer, some new fragment is nearly
+        // always in transit.
         bool lasts = _shortfalls.Remove(group, out Shortfall before)
             && missing.Any(state => state.ReservedNanos <= before.NewestNanos);
         if (missing.Length > 0)
