@@ -1,8 +1,10 @@
 namespace BfsCore.Chunks;
 
 /// <summary>A chunk as the agreed state names it (docs/internals/chunks.md). The default is no chunk.</summary>
-/// <param name="Slot">Its number in the state's table, and its place on the replicas' disks; from 1.</param>
-/// <param name="Digest">Of its label.</param>
+/// <param name="Slot">
+/// The chunk's number in the agreed table, which is also its position on the replicas' disks. Slots count from 1.
+/// </param>
+/// <param name="Digest">The digest of the chunk's label.</param>
 internal readonly record struct ChunkId(uint Slot, int DataFragments, int Bytes, Digest Digest)
 {
     /// <summary>The size of a file's windows.</summary>
@@ -14,7 +16,9 @@ internal readonly record struct ChunkId(uint Slot, int DataFragments, int Bytes,
 }
 
 /// <summary>A slot that one client may store a chunk in.</summary>
-/// <param name="Nanos">The agreed time of the reservation, which tells it from all others of this slot.</param>
+/// <param name="Nanos">
+/// The agreed time of the reservation, which distinguishes it from all other reservations of this slot.
+/// </param>
 internal readonly record struct ChunkReservation(uint Slot, int DataFragments, long Nanos);
 
 /// <summary>How a chunk is cut into fragments, which all have the same number of blocks.</summary>
@@ -22,20 +26,20 @@ internal readonly record struct ChunkShape(int DataFragments, int Bytes)
 {
     public const int BlockBytes = 4096;
 
-    /// <summary>Of the chunk's content.</summary>
+    /// <summary>The number of blocks in the chunk's content.</summary>
     public int Blocks => BlocksOf(Bytes);
 
     public int FragmentBlocks => (Blocks + DataFragments - 1) / DataFragments;
 
     public int FragmentBytes => FragmentBlocks * BlockBytes;
 
-    /// <summary>Of the page digests of a fragment.</summary>
+    /// <summary>The size of the list of one fragment's page digests.</summary>
     public int ListBytes => FragmentBlocks * Digest.SizeBytes;
 
-    /// <summary>What a fragment takes of a disk, with its label and its page digests.</summary>
+    /// <summary>The disk space of one fragment, including its label and its page digests.</summary>
     public int DiskBytes => (1 + FragmentBlocks + BlocksOf(ListBytes)) * BlockBytes;
 
-    /// <summary>The largest shape with so many data fragments.</summary>
+    /// <summary>The shape of a chunk that fills a whole window.</summary>
     public static ChunkShape Full(int dataFragments) => new(dataFragments, ChunkId.MaxBytes);
 
     public static int BlocksOf(int bytes) => (bytes + BlockBytes - 1) / BlockBytes;

@@ -1,6 +1,6 @@
 namespace BfsCore.Chunks;
 
-/// <summary>Frozen numbers.</summary>
+/// <summary>These numbers are stored: never change them.</summary>
 internal enum SlotUse : byte
 {
     Free = 0,
@@ -9,9 +9,11 @@ internal enum SlotUse : byte
 }
 
 /// <summary>What the agreed state says of a slot. Times are the agreed, strictly increasing ones.</summary>
-/// <param name="Client">That has reserved it.</param>
-/// <param name="FreedNanos">When its last reservation or chunk ended, also by an Attach; 0 if none has.</param>
-/// <param name="Chunk">A reserved slot has only its number and its data fragments.</param>
+/// <param name="Client">The client that has reserved the slot.</param>
+/// <param name="FreedNanos">
+/// When the slot's last reservation or chunk ended; 0 if none has. An Attach ends a reservation too.
+/// </param>
+/// <param name="Chunk">For a reserved slot, only the slot number and the number of data fragments are set.</param>
 internal readonly record struct SlotState(SlotUse Use, ClientId Client, long ReservedNanos, long FreedNanos,
     ChunkId Chunk)
 {
@@ -19,8 +21,10 @@ internal readonly record struct SlotState(SlotUse Use, ClientId Client, long Res
     /// The agreed time that a saved stable checkpoint must have reached before a fragment in this slot may be
     /// destroyed (docs/internals/chunks.md, "Dropping"); <see cref="long.MaxValue"/> while the slot names it.
     /// </summary>
-    /// <param name="reservedNanos">Of the fragment's reservation.</param>
-    /// <param name="isOfChunk">It belongs to <see cref="Chunk"/>. A faulty client may have attached another.</param>
+    /// <param name="reservedNanos">The time of the reservation under which the fragment was stored.</param>
+    /// <param name="isOfChunk">
+    /// True if the fragment belongs to <see cref="Chunk"/>. A faulty client may store one chunk and attach another.
+    /// </param>
     public long DropNanosOf(long reservedNanos, bool isOfChunk)
     {
         bool isNamed = reservedNanos == ReservedNanos
@@ -29,7 +33,9 @@ internal readonly record struct SlotState(SlotUse Use, ClientId Client, long Res
     }
 }
 
-/// <summary>A service's table of chunks, which the replica's store follows. Only for a whole state.</summary>
+/// <summary>
+/// A service's table of chunks, which the replica's store follows. Read it only while the state is whole.
+/// </summary>
 internal interface IChunkTable
 {
     /// <summary>No slot from this one on was ever reserved.</summary>
@@ -38,12 +44,14 @@ internal interface IChunkTable
     /// <summary>The part of <see cref="IService.SpaceUsed"/> that is for fragments.</summary>
     long FragmentBytes { get; }
 
-    /// <summary>Is told during an execution that a slot was attached or freed. It must not read the state.</summary>
+    /// <summary>
+    /// Called during execution when a slot is attached or freed. The callback must not read the state.
+    /// </summary>
     Action<uint>? SlotChanged { set; }
 
-    /// <summary>Is told that any slot may have changed, by a rollback or a state transfer.</summary>
+    /// <summary>Called when a rollback or a state transfer may have changed any slot.</summary>
     Action? Replaced { set; }
 
-    /// <summary>Any number is allowed.</summary>
+    /// <summary>Accepts any slot number, even beyond <see cref="EndSlot"/>.</summary>
     SlotState StateOf(uint slot);
 }

@@ -7,7 +7,7 @@ namespace BfsCore.Chunks;
 internal static class ReedSolomon
 {
     /// <summary>Computes one fragment from k others.</summary>
-    /// <param name="known">Their different indexes, and their bytes.</param>
+    /// <param name="known">The k known fragments. Their indexes must be distinct.</param>
     public static void Derive(ReadOnlySpan<(int Index, ReadOnlyMemory<byte> Bytes)> known, int wanted,
         Span<byte> fragment)
     {
@@ -19,7 +19,7 @@ internal static class ReedSolomon
         }
     }
 
-    /// <summary>The factor of a data fragment in any fragment.</summary>
+    /// <summary>The coefficient with which a data fragment enters another fragment.</summary>
     private static byte FactorOf(int data, int fragment, int dataFragments)
     {
         if (fragment < dataFragments)

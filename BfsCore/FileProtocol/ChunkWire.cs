@@ -23,11 +23,11 @@ internal static class ChunkWire
     /// <summary>The longest range of a Clone, bytes.</summary>
     public const int MaxCloneBytes = 256 * WindowBytes;
 
-    /// <summary>A client's reservations end when it has made none for so long.</summary>
+    /// <summary>A client's reservations expire when it has made no new one for this long.</summary>
     public const long ReservationNanos = 120_000_000_000;
 }
 
-/// <summary>What a window of a file has of a chunk. The default is nothing.</summary>
+/// <summary>The chunk of one window of a file, and which of its bytes the file uses. The default is no chunk.</summary>
 /// <param name="Bytes">How many of the chunk's first bytes belong to the file.</param>
 /// <param name="MaskedUnits">A bit for each unit in which some bytes may be hidden.</param>
 internal readonly record struct ChunkWindow(ChunkId Chunk, int Bytes, uint MaskedUnits)
@@ -57,7 +57,8 @@ internal readonly record struct ChunkWindow(ChunkId Chunk, int Bytes, uint Maske
 /// <summary>The arguments of an Attach, after its handle.</summary>
 /// <param name="Flags">As in a Write, without appending.</param>
 /// <param name="UnchangedNanos">
-/// 0 for a write. Otherwise the chunk holds what the file has there at this change time, which must be its present one.
+/// 0 for a write. Otherwise the client claims that the chunk only repeats what the file contains, and this must be the
+/// file's current change time.
 /// </param>
 internal readonly record struct ChunkAttachment(ulong Offset, byte Flags, uint Slot, long ReservedNanos, int Bytes,
     Digest Digest, long UnchangedNanos = 0, ulong MinSizeBytes = 0)

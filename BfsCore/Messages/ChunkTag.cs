@@ -1,12 +1,12 @@
 namespace BfsCore.Messages;
 
 /// <summary>
-/// The messages of chunks, which no engine sees. They begin with a <see cref="MessageHeader"/>. Frozen numbers, apart
-/// from those of <see cref="MessageTag"/>.
+/// The tags of chunk messages, which bypass the engine. These messages begin with a <see cref="MessageHeader"/>. The
+/// numbers must never change, nor overlap those of <see cref="MessageTag"/>.
 /// </summary>
 internal enum ChunkTag : ushort
 {
-    /// <summary>A fragment to store, or a whole chunk whose fragments the receiver passes on.</summary>
+    /// <summary>A fragment to store, or a whole chunk whose fragments the receiver forwards.</summary>
     Store = 0x100,
 
     /// <summary>A receipt: the fragment is on disk.</summary>
@@ -18,7 +18,7 @@ internal enum ChunkTag : ushort
     /// <summary>Asks for blocks of the receiver's fragment.</summary>
     Fetch = 0x103,
 
-    /// <summary>Those blocks, with the label and the fragment's page digests.</summary>
+    /// <summary>Answers a FETCH with the blocks, the label and the fragment's page digests.</summary>
     Fragment = 0x104,
 
     /// <summary>The sender does not have the fragment.</summary>
@@ -33,7 +33,7 @@ internal enum ChunkTag : ushort
     /// <summary>The sender's disk is full: which of these fragments would the receiver drop?</summary>
     AskDead = 0x108,
 
-    /// <summary>Those that it would.</summary>
+    /// <summary>Answers an ASK-DEAD with the fragments that the sender would drop.</summary>
     Dead = 0x109,
 }
 

@@ -6,7 +6,7 @@ using BfsCore.Messages;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>The start of every message of chunks, which its MAC covers. Little-endian.</summary>
+/// <summary>The header of every chunk message, and the part that its MAC covers. Little-endian.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct ChunkHeader
 {
@@ -18,14 +18,17 @@ internal struct ChunkHeader
     public int Sender;
     public uint Slot;
 
-    /// <summary>Of a FETCH and its answer: a range of the fragment's blocks, and the asker's number for it.</summary>
+    /// <summary>
+    /// In a FETCH and its answer: a range of the fragment's blocks, and the requester's number for the fetch.
+    /// </summary>
     public ushort FirstBlock;
     public ushort Blocks;
     public uint Request;
 
-    /// <summary>Of a STORE with a whole chunk: a bit for each replica that is to get its fragment.</summary>
+    /// <summary>In a STORE of a whole chunk: a bit for each replica that is to get its fragment.</summary>
     /// <remarks>
-    /// Of a FETCH: not zero if a replica asks for its own fragment from a seed. Of a DEAD: a bit for each slot.
+    /// In a FETCH: non-zero if a replica asks for its own fragment from <see cref="FragmentSeeds"/>. In a DEAD: a bit
+    /// for each slot whose fragment may be dropped.
     /// </remarks>
     public ulong Targets;
     public Digest Digest;
@@ -34,7 +37,9 @@ internal struct ChunkHeader
         new() { Tag = tag, DataFragments = (ushort)chunk.DataFragments, Slot = chunk.Slot, Digest = chunk.Digest };
 }
 
-/// <summary>What a chunk's digest covers, followed by the digests of its fragments.</summary>
+/// <summary>
+/// The fixed part of a chunk's label. The fragments' digests follow it, and the chunk's digest covers both.
+/// </summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct ChunkLabel
 {
@@ -53,8 +58,8 @@ internal struct ChunkLabel
 }
 
 /// <summary>
-/// A message of chunks in a pooled buffer. STORE and FRAGMENT have a whole block before their data, which is also the
-/// first block of a fragment on disk; ASK-DEAD has a list after its MACs, and the others end there.
+/// A chunk message in a pooled buffer. STORE and FRAGMENT begin with a head of one block, which is also the first block
+/// of a fragment on disk. ASK-DEAD has a list after the sender's MACs, and all other messages end with those MACs.
 ///
 ///        0 <see cref="ChunkHeader"/>      64 the sender's MAC for each replica; for a client, the first
 ///      576 <see cref="ChunkLabel"/>      616 the fragments' digests
@@ -72,7 +77,7 @@ internal readonly struct ChunkMessage(PooledMessage pooled)
 
     public ref ChunkHeader Header => ref MemoryMarshal.AsRef<ChunkHeader>(pooled.Buffer);
 
-    /// <summary>This and all below need <see cref="HasHead"/>.</summary>
+    /// <summary>Valid only if <see cref="HasHead"/>, like every other part of the head after the MACs.</summary>
     public ref ChunkLabel Label => ref MemoryMarshal.AsRef<ChunkLabel>(pooled.Buffer[LabelAt..]);
 
     public bool HasHead => pooled.Length >= HeadBytes;
@@ -93,7 +98,7 @@ internal readonly struct ChunkMessage(PooledMessage pooled)
         return message;
     }
 
-    /// <summary>A message whose head is a copy, and whose body is yet to be filled.</summary>
+    /// <summary>A message with a copy of the given head. The caller fills the body.</summary>
     /// <param name="head">Empty for zeros.</param>
     public static ChunkMessage WithHead(ReadOnlySpan<byte> head, int bodyBytes)
     {
@@ -111,7 +116,9 @@ internal readonly struct ChunkMessage(PooledMessage pooled)
     public Digest HashLabel(int replicas) => Sha256.Of(
         pooled.Buffer.Slice(LabelAt, ChunkLabel.SizeBytes + (Label.Shape.FragmentsFor(replicas) * Digest.SizeBytes)));
 
-    /// <summary>Whether it has a possible label, and that is the one which its header names.</summary>
+    /// <summary>
+    /// True if the label has a valid shape, and matches the slot, data fragments and digest in the header.
+    /// </summary>
     public bool HasValidLabel(int replicas) => HasHead && Label.Shape.IsValidFor(replicas)
         && (Label.Slot, Label.DataFragments) == (Header.Slot, Header.DataFragments)
         && HashLabel(replicas) == Header.Digest;
@@ -135,7 +142,7 @@ internal readonly struct ChunkMessage(PooledMessage pooled)
         }
     }
 
-    /// <summary>Whether the client that the label names has made this chunk.</summary>
+    /// <summary>True if the writer's MAC proves that the client named in the label made this chunk.</summary>
     public bool IsOfWriter(IPeerKeys keys)
     {
         ChunkHeader claim = WritersClaim;
@@ -143,7 +150,7 @@ internal readonly struct ChunkMessage(PooledMessage pooled)
             && keys.Verify(Label.Client, BytesOf(in claim), TagAt(WriterMacsAt, keys.Self));
     }
 
-    /// <summary>Readers have no use for the MACs that a fragment was stored with.</summary>
+    /// <summary>Erases the MACs that a fragment was stored with, because readers do not need them.</summary>
     public void ClearMacs()
     {
         Head[ChunkHeader.SizeBytes..LabelAt].Clear();
@@ -152,7 +159,9 @@ internal readonly struct ChunkMessage(PooledMessage pooled)
 
     public void Release() => pooled.Release();
 
-    /// <summary>No message has this header, because none is empty.</summary>
+    /// <summary>
+    /// What the writer's MACs cover. Its length field is zero, so it cannot pass for a real message's header.
+    /// </summary>
     private ChunkHeader WritersClaim => new() { Tag = ChunkTag.Store, Digest = Header.Digest };
 
     private static ReadOnlySpan<byte> BytesOf(ref readonly ChunkHeader header) =>

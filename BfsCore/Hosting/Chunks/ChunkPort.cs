@@ -2,14 +2,14 @@ using BfsCore.Crypto;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>One process's end of the messages of chunks: it authenticates what it sends.</summary>
+/// <summary>Authenticates and sends the chunk messages of one process.</summary>
 internal sealed class ChunkPort(IChunkHost host, IPeerKeys keys, int replicas)
 {
     public IChunkHost Host => host;
 
     public IPeerKeys Keys => keys;
 
-    /// <summary>How many there are.</summary>
+    /// <summary>The number of replicas.</summary>
     public int Replicas => replicas;
 
     /// <summary>A bit for each replica.</summary>

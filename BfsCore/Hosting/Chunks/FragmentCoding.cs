@@ -5,11 +5,11 @@ using BfsCore.State;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>Cuts, codes and hashes the fragments in messages. For any thread.</summary>
+/// <summary>Splits, codes and hashes the fragments in messages. May run on any thread.</summary>
 internal static class FragmentCoding
 {
     /// <summary>
-    /// The STOREs of all different fragments, each with a copy of the head. The caller releases them.
+    /// Returns a STORE for each distinct fragment, each with a copy of the head. The caller releases them.
     /// </summary>
     /// <param name="whole">Its body is the chunk's content, in whole blocks.</param>
     public static ChunkMessage[] Split(ChunkMessage whole, int replicas)
@@ -41,7 +41,8 @@ internal static class FragmentCoding
     }
 
     /// <summary>
-    /// The digest of a STORE's fragment. Its page digests stay behind the message, as they are on disk.
+    /// Returns the digest of a STORE's fragment. Also writes the page digests into the buffer after the message's end,
+    /// so that the buffer has the layout of the disk.
     /// </summary>
     public static Digest Hash(ChunkMessage fragment)
     {
@@ -69,7 +70,9 @@ internal static class FragmentCoding
     }
 
     /// <summary>Computes a fragment from k whole, intact ones.</summary>
-    /// <returns>Null if it does not have its digest: the writer has coded the chunk inconsistently.</returns>
+    /// <returns>
+    /// Null if the result does not match its digest in the label: the writer has coded the chunk inconsistently.
+    /// </returns>
     public static ChunkMessage? Rebuild(IReadOnlyList<(int Index, ChunkMessage Message)> known, int wanted)
     {
         ChunkMessage first = known[0].Message;

@@ -3,8 +3,8 @@ using BfsCore.Hosting.Net;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// A process as the code of chunks sees it, so that the simulator runs the same code. All of that code runs on the
-/// event loop's thread, except what it passes to <see cref="Run"/>.
+/// The clock, threads and network that the chunk code uses, so that the simulator can run the same code. All of that
+/// code runs on the event loop's thread, except the work that it passes to <see cref="Run"/>.
 /// </summary>
 internal interface IChunkHost
 {

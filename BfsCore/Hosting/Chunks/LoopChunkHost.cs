@@ -4,10 +4,10 @@ using BfsCore.Hosting.Net;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// Runs the code of chunks in a real process. Its threads start with the first work. They are not the shared pool's,
-/// because they wait for the disk, and a mount's pool may wait for the kernel.
+/// Runs the chunk code in a real process. Worker threads start on demand. The shared thread pool is not used, because
+/// this work blocks on the disk, and a mount's pool may be blocked on the kernel.
 /// </summary>
-/// <param name="maxThreads">Further work queues.</param>
+/// <param name="maxThreads">The most worker threads. Further work waits in a queue.</param>
 internal sealed class LoopChunkHost(EventLoop loop, UdpTransport transport, int maxThreads) : IChunkHost, IDisposable
 {
     private readonly Queue<(Action Work, Action Ended)> _jobs = new();
@@ -58,7 +58,7 @@ internal sealed class LoopChunkHost(EventLoop loop, UdpTransport transport, int 
             }
             catch (Exception e)
             {
-                // The loop's owner reports it, like a failure on its own thread.
+                // Rethrow on the loop's thread, whose owner reports it like any other failure there.
                 ended = ExceptionDispatchInfo.Capture(e).Throw;
             }
             loop.Post(ended);

@@ -1,15 +1,15 @@
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// Which replicas a reader avoids as sources, or a writer as relays, and how long an answer may take. Both follow the
-/// median of the replicas' response times, which faulty ones cannot raise.
+/// Decides which replicas a reader avoids as sources, or a writer as forwarders, and how long an answer may take. Both
+/// depend on the median of the replicas' response times, which the faulty minority cannot raise.
 /// </summary>
 internal sealed class ReplicaRanking(IChunkHost host, int replicas)
 {
     private const long InitialMicros = 250_000;
     private const long MinTimeoutMicros = 250_000, MaxTimeoutMicros = 30_000_000;
 
-    /// <summary>A replica is slow if it takes so many times the median, and this much more.</summary>
+    /// <summary>A replica is slow if its response time exceeds the median times this factor, plus the margin.</summary>
     private const long SlowFactor = 4, SlowMarginMicros = 30_000;
 
     private const long FirstAvoidanceMicros = 2_000_000, MaxAvoidanceMicros = 64_000_000;
@@ -23,14 +23,14 @@ internal sealed class ReplicaRanking(IChunkHost host, int replicas)
         public long Micros;
         public long AvoidedUntilMicros;
 
-        /// <summary>For how long it was avoided last.</summary>
+        /// <summary>The length of its last period of avoidance; 0 after a timely answer.</summary>
         public long AvoidanceMicros;
         public long DistrustedUntilMicros;
     }
 
     public long TimeoutMicros => Math.Clamp(SlowFactor * MedianMicros, MinTimeoutMicros, MaxTimeoutMicros);
 
-    /// <summary>Is told when a replica is avoided again without a timely answer in between.</summary>
+    /// <summary>Called when a replica is avoided again without a timely answer in between.</summary>
     public Action<int>? Withholds { get; set; }
 
     private long MedianMicros =>
@@ -39,7 +39,7 @@ internal sealed class ReplicaRanking(IChunkHost host, int replicas)
     public bool IsAvoided(int replica) =>
         host.NowMicros < Math.Max(_sources[replica].AvoidedUntilMicros, _sources[replica].DistrustedUntilMicros);
 
-    /// <summary>A replica has done correctly what it was asked.</summary>
+    /// <summary>Records the response time of a correct answer.</summary>
     public void OnAnswer(int replica, long tookMicros)
     {
         ref Source source = ref _sources[replica];

@@ -9,7 +9,9 @@ internal sealed class AgreedSlots(Replica replica, IChunkTable table, ReplicaSto
 {
     public long NowNanos => replica.AgreedNanos;
 
-    /// <summary>An operator may have brought back an earlier state.</summary>
+    /// <summary>
+    /// 0 if the saved time is later than the present state, as after an operator has restored an earlier one.
+    /// </summary>
     public long SavedNanos => storage.SavedNanos is var saved && saved <= NowNanos ? saved : 0;
 
     public bool LacksSpace => storage.Saver.LacksSpace;

@@ -7,7 +7,9 @@ using BfsCore.Messages.Misbehavior;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>Stores and fetches chunks beside a client's engine, with its session keys.</summary>
+/// <summary>
+/// A client's access to chunks: stores and fetches them outside the agreement, with the engine's session keys.
+/// </summary>
 internal sealed class ChunkClient
 {
     private readonly Action _refreshKeysIfDue;
@@ -26,7 +28,7 @@ internal sealed class ChunkClient
         _fetcher.Sources.Withholds = _withholding.OnAvoidedAgain;
     }
 
-    /// <param name="accuse">Is told each replica that has sent false data.</param>
+    /// <param name="accuse">Called for each replica that has sent false data.</param>
     public ChunkClient(IPeerKeys keys, Action refreshKeysIfDue, Action<int> accuse, ClusterConfig config,
         IChunkHost host, IEntropy entropy)
     {
@@ -72,7 +74,9 @@ internal sealed class ChunkClient
         return true;
     }
 
-    /// <summary>A message with a <see cref="ChunkTag"/>. Any bytes are allowed.</summary>
+    /// <summary>
+    /// Handles a message that has a <see cref="ChunkTag"/>. The rest of it may be malformed or hostile.
+    /// </summary>
     public void Receive(PooledMessage pooled)
     {
         var message = new ChunkMessage(pooled);

@@ -1,13 +1,16 @@
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>
-/// Tells a replica that withholds its fragments from one that is down or slow. That cannot be proved, so it accuses
-/// only one that answers the agreement, and has answered no FETCH, however late, through several periods of avoidance.
+/// Distinguishes a replica that withholds its fragments from one that is down or slow. Withholding cannot be proved, so
+/// a replica is accused only if it answers in the agreement protocol, but has answered no FETCH, not even late, while
+/// the reader avoided it several times in a row.
 /// </summary>
-/// <param name="hasHeard">Whether a replica has answered the agreement within so many microseconds.</param>
+/// <param name="hasHeard">
+/// Whether a replica has answered in the agreement protocol within the given microseconds.
+/// </param>
 internal sealed class WithholdingWatch(int replicas, Func<int, long, bool> hasHeard, Action<int> accuse)
 {
-    /// <summary>Avoidance doubles, so these take about a quarter of a minute.</summary>
+    /// <summary>Each period of avoidance is twice the last, so this many strikes take about 15 s.</summary>
     private const int Strikes = 3;
 
     private const long HeardMicros = 5_000_000;

@@ -4,14 +4,18 @@ using BfsCore.Messages;
 
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>The same blocks of some fragments.</summary>
-/// <param name="Decodes">Any k whole fragments will do. Otherwise only holders of the one fragment are asked.</param>
+/// <summary>What a fetch must deliver: the same range of blocks from each of the given fragments.</summary>
+/// <param name="Decodes">
+/// True if any k whole fragments will do. If false, the goal is one fragment, and only its holders are asked.
+/// </param>
 internal sealed record FetchGoal(ChunkId Chunk, int[] Fragments, int FirstBlock, int Blocks, bool Decodes)
 {
-    /// <summary>Any replica may have the one fragment, among its <see cref="FragmentSeeds"/>.</summary>
+    /// <summary>
+    /// Ask all other replicas for the one fragment: any may have it in its <see cref="FragmentSeeds"/>.
+    /// </summary>
     public bool IsOfSeed { get; init; }
 
-    /// <summary>How many intact answers it takes.</summary>
+    /// <summary>How many intact answers the fetch needs.</summary>
     public int Answers => Decodes ? Chunk.DataFragments : 1;
 
     public int Bytes => Answers * Blocks * ChunkShape.BlockBytes;
@@ -22,7 +26,7 @@ internal sealed record FetchGoal(ChunkId Chunk, int[] Fragments, int FirstBlock,
 internal sealed class ChunkFetch(ChunkPort port, ReplicaRanking sources, FetchGoal goal, uint request,
     long patienceMicros, Action<int> onFalseAnswer, Action<FetchStatus, ChunkData?> ended)
 {
-    /// <summary>How often it asks silent replicas again, when there are no others.</summary>
+    /// <summary>How many times a silent replica is asked again when no other is left to ask.</summary>
     private const int MaxRepetitions = 3;
 
     private readonly List<(int Index, ChunkMessage Message)> _intact = [];
@@ -75,7 +79,7 @@ internal sealed class ChunkFetch(ChunkPort port, ReplicaRanking sources, FetchGo
                 OnIntact(replica, answer, tookMicros);
                 return;
             }
-            // The state may describe the chunk otherwise than its label, which is the writer's fault.
+            // The label is genuine, but the agreed state describes the chunk differently: the writer is at fault.
             bool isWritersFault = hasLabel && answer.Chunk != goal.Chunk;
             answer.Release();
             if (isWritersFault)
@@ -113,7 +117,7 @@ internal sealed class ChunkFetch(ChunkPort port, ReplicaRanking sources, FetchGo
     {
         sources.OnFalseAnswer(replica);
         onFalseAnswer(replica);
-        // Its disk may be damaged without its knowing.
+        // The replica may not know that its disk is damaged.
         port.Send(replica, ChunkHeader.Of(ChunkTag.Check, goal.Chunk));
         Advance();
     }
@@ -154,7 +158,8 @@ internal sealed class ChunkFetch(ChunkPort port, ReplicaRanking sources, FetchGo
         }
         _late |= ChunkPort.BitOf(replica);
         sources.OnLate(replica);
-        // A part of a coded chunk has one source, and its reader can decode instead.
+        // Only one replica holds a given fragment of a coded chunk. Give up at once, so that the caller decodes from
+        // the other fragments instead.
         if (attempt == MaxRepetitions || goal is { Decodes: false, IsOfSeed: false, Chunk.DataFragments: > 1 })
         {
             Fail(FetchStatus.Unreachable);

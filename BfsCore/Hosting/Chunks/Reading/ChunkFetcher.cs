@@ -3,16 +3,23 @@ using BfsCore.Chunks;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>Fetches verified parts of chunks from the replicas, for a mount's reads and a replica's repair.</summary>
-/// <param name="onFalseAnswer">Is told each replica that sends what does not match the chunk's digest.</param>
+/// <param name="onFalseAnswer">Called for each replica whose answer does not match the chunk's digest.</param>
 internal sealed class ChunkFetcher(ChunkPort port, Action<int> onFalseAnswer)
 {
-    /// <summary>A fetch that has given up still takes answers for so long: they show that the path is slow.</summary>
+    /// <summary>
+    /// How long a fetch that has given up still accepts answers. Late answers show that the path is slow.
+    /// </summary>
     private const long LingerMicros = 120_000_000;
 
-    /// <summary>Readahead queues no more than arrives in this time. Answers must not outlast their keys.</summary>
+    /// <summary>
+    /// Readahead requests at most as much as arrives in this time. Answers that queue for too long could arrive after
+    /// their session key has changed.
+    /// </summary>
     private const long QueueMicros = 2_000_000;
 
-    /// <summary>An outage lowers the rate too, so it excuses no longer a wait.</summary>
+    /// <summary>
+    /// Caps the wait that a low download rate justifies, because an outage lowers the measured rate too.
+    /// </summary>
     private const long MaxPatienceMicros = 4 * QueueMicros;
 
     private readonly Dictionary<uint, ChunkFetch> _fetches = [];
@@ -21,7 +28,7 @@ internal sealed class ChunkFetcher(ChunkPort port, Action<int> onFalseAnswer)
 
     public ReplicaRanking Sources { get; } = new(port.Host, port.Replicas);
 
-    /// <summary>Whether the path can take so much readahead beside what is awaited.</summary>
+    /// <summary>Whether the path has room for this much readahead, in addition to the outstanding fetches.</summary>
     public bool HasRoomFor(int bytes) => _rate.MicrosWith(bytes) <= QueueMicros;
 
     /// <summary>Fetches at least a range of a chunk's content.</summary>
@@ -58,7 +65,9 @@ internal sealed class ChunkFetcher(ChunkPort port, Action<int> onFalseAnswer)
     public void FetchFragment(ChunkId chunk, int fragment, Action<FetchStatus, ChunkData?> ended) =>
         Start(new FetchGoal(chunk, [fragment], 0, chunk.Shape.FragmentBlocks, Decodes: chunk.DataFragments > 1), ended);
 
-    /// <summary>Fetches this replica's own fragment from the cluster's founder.</summary>
+    /// <summary>
+    /// Fetches this replica's own fragment from the <see cref="FragmentSeeds"/> of the cluster's founder.
+    /// </summary>
     public void FetchSeed(ChunkId chunk, int fragment, Action<FetchStatus, ChunkData?> ended) =>
         Start(new FetchGoal(chunk, [fragment], 0, chunk.Shape.FragmentBlocks, Decodes: false) { IsOfSeed = true },
             ended);

@@ -1,9 +1,11 @@
 namespace BfsCore.Hosting.Chunks;
 
-/// <summary>How fast a reader's fetches have lately arrived while it was waiting for any, and what it awaits.</summary>
+/// <summary>
+/// Tracks a reader's outstanding bytes and its recent download rate. Time without an outstanding fetch does not count.
+/// </summary>
 internal sealed class DownloadRate(IChunkHost host)
 {
-    /// <summary>The rate covers at most so much time of waiting.</summary>
+    /// <summary>Older measurements are discounted, so that the rate reflects at most this much waiting time.</summary>
     private const long MemoryMicros = 4_000_000;
 
     private long _awaitedBytes;
@@ -11,7 +13,9 @@ internal sealed class DownloadRate(IChunkHost host)
     private long _waitedMicros;
     private long _countedMicros;
 
-    /// <summary>How long all that is awaited would take, with so much more; 0 while the rate is unknown.</summary>
+    /// <summary>
+    /// How long the outstanding bytes and these further ones would take; 0 while the rate is unknown.
+    /// </summary>
     public long MicrosWith(int bytes) =>
         _arrivedBytes == 0 ? 0 : (_awaitedBytes + bytes) * _waitedMicros / _arrivedBytes;
 

@@ -5,20 +5,22 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Chunks;
 
 /// <summary>Sends one coded chunk until n - f replicas have it on disk, or it is clear that they will not.</summary>
-/// <param name="whole">With its digest. The upload releases it, and the fragments.</param>
-/// <param name="ended">Is told whether the chunk may be attached.</param>
+/// <param name="whole">The whole chunk, with its digest set. The upload releases it and the fragments.</param>
+/// <param name="ended">Gets true if the chunk may be attached.</param>
 internal sealed class ChunkUpload(ChunkPort port, UploadPace pace, int quorum, ChunkMessage whole,
     ChunkMessage[] fragments, Action<bool> ended)
 {
     private const int MaxAttempts = 3;
 
-    /// <summary>Added to the wait for the last receipts, for the scheduling of a fast machine.</summary>
+    /// <summary>
+    /// Added to the wait for the last receipts, to allow for scheduling delays when uploads are very fast.
+    /// </summary>
     private const long GraceMicros = 30_000;
 
     private readonly long _number = pace.Begin();
     private long _startMicros;
 
-    /// <summary>Null once the writer sends the fragments itself.</summary>
+    /// <summary>The replica that forwards the fragments; null if the writer sends them itself.</summary>
     private int? _relay;
     private ulong _targets;
     private ulong _stored;
@@ -59,7 +61,8 @@ internal sealed class ChunkUpload(ChunkPort port, UploadPace pace, int quorum, C
         }
         if (HasQuorum && !hadQuorum)
         {
-            // Waiting for the rest keeps a slower replica from falling behind. A faulty one doubles the time at worst.
+            // Wait as long again for the other receipts, so that a slower replica does not fall behind. A faulty
+            // replica can at worst double the time.
             long tookMicros = port.Host.NowMicros - _startMicros;
             pace.OnQuorum(_number, tookMicros);
             if (_relay is { } relay)
@@ -111,7 +114,8 @@ internal sealed class ChunkUpload(ChunkPort port, UploadPace pace, int quorum, C
             pace.Relays.OnLate(relay);
             _relay = null;
         }
-        // The keys may have changed, and the transport may still have the messages that were sent.
+        // Send copies: the keys may have changed, and the transport may still hold the originals, whose MACs must not
+        // change.
         ChunkMessage[] copies = [.. fragments.Select(one => new ChunkMessage(PooledMessage.CopyOf(one.Pooled.Bytes)))];
         _targets = port.All;
         Send(copies, Silent);

@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Chunks;
 internal delegate void ChunkSource(Span<byte> content);
 
 /// <summary>A client's side of storing: codes and hashes chunks in the background, and uploads them.</summary>
-/// <param name="quorum">n - f.</param>
+/// <param name="quorum">The receipts that a chunk needs: n - f.</param>
 internal sealed class ChunkUploader(ChunkPort port, int quorum, IEntropy entropy)
 {
     private readonly UploadPace _pace = new(port);
@@ -47,7 +47,9 @@ internal sealed class ChunkUploader(ChunkPort port, int quorum, IEntropy entropy
         });
     }
 
-    /// <summary>Codes a chunk, and completes its label and header in it and in its fragments.</summary>
+    /// <summary>
+    /// Codes a chunk, and writes the finished label and header into the whole chunk and each fragment.
+    /// </summary>
     public static ChunkMessage[] Encode(ChunkMessage whole, int replicas)
     {
         ChunkMessage[] fragments = FragmentCoding.Split(whole, replicas);

@@ -5,19 +5,24 @@ internal sealed class UploadPace(ChunkPort port)
 {
     private const int MinWindow = 4, MaxWindow = 12;
 
-    /// <summary>In place of the least, while the path is unknown or a quorum takes longer than this.</summary>
+    /// <summary>
+    /// Replaces <see cref="MinWindow"/> while the path is unknown, or a quorum takes longer than
+    /// <see cref="SlowMicros"/>.
+    /// </summary>
     private const int SlowWindow = 2;
     private const long SlowMicros = 1_500_000;
 
     /// <summary>
-    /// Beyond the least, as many uploads are in flight as have ended in this time: the queues' length.
+    /// The window grows by one for each upload that has ended within this time, so queues hold about this much time.
     /// </summary>
     private const long QueueMicros = 400_000;
 
     private const long InitialTimeoutMicros = 3_000_000, MinTimeoutMicros = 1_000_000, MaxTimeoutMicros = 60_000_000;
     private const int TimeoutFactor = 4, Smoothing = 4;
 
-    /// <summary>A replica is absent when it has missed so many uploads, and has been silent for a timeout.</summary>
+    /// <summary>
+    /// A replica counts as absent when it has missed this many uploads, and has been silent for a timeout.
+    /// </summary>
     private const int MissesOfAbsent = 3;
 
     /// <summary>How often an absent replica still gets a fragment.</summary>
@@ -26,7 +31,9 @@ internal sealed class UploadPace(ChunkPort port)
     private readonly Peer[] _peers = new Peer[port.Replicas];
     private readonly Queue<long> _endedMicros = new();
 
-    /// <summary>The numbers of the uploads that wait for a quorum, and the highest that has had one.</summary>
+    /// <summary>
+    /// The numbers of the uploads that wait for a quorum, and the highest number that has reached one.
+    /// </summary>
     private readonly SortedSet<long> _waiting = [];
     private long _lastWithQuorum;
     private long _lastNumber;
@@ -42,7 +49,9 @@ internal sealed class UploadPace(ChunkPort port)
         public long FirstMissMicros;
     }
 
-    /// <summary>By the time until a chunk that goes through them has a quorum.</summary>
+    /// <summary>
+    /// Ranks the replicas as forwarders, by how long a chunk sent through each takes to reach a quorum.
+    /// </summary>
     public ReplicaRanking Relays { get; } = new(port.Host, port.Replicas);
 
     /// <summary>How many uploads may be in flight.</summary>
@@ -80,7 +89,7 @@ internal sealed class UploadPace(ChunkPort port)
         return port.All;
     }
 
-    /// <summary>The replica that passes the next chunk on; null if the writer sends the fragments itself.</summary>
+    /// <summary>The replica that forwards the next chunk; null if the writer sends the fragments itself.</summary>
     public int? NextRelay()
     {
         for (int tried = 0; tried < _peers.Length && !port.Host.IsOnOneMachine; tried++)
@@ -107,7 +116,9 @@ internal sealed class UploadPace(ChunkPort port)
     /// </summary>
     public bool MayRepeat(long upload) => upload == _waiting.Min || upload < _lastWithQuorum;
 
-    /// <summary>An upload has used up its attempts. Those in flight would do so too, one after the other.</summary>
+    /// <summary>
+    /// Gives up all uploads in flight, because one has used up its attempts, and the others would follow one by one.
+    /// </summary>
     public void GiveUp() => _lastGivenUp = _lastNumber;
 
     public bool IsGivenUp(long upload) => upload <= _lastGivenUp;
