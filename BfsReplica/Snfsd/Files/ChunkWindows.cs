@@ -3,9 +3,9 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// The chunks of a file. Its chunk map has 33 indexes for each window: the reference, and a block of mask for each
-/// unit. A set bit hides a byte of the chunk; a missing block hides none. A byte that no chunk shows is in the file's
-/// pages. Callers have checked the space.
+/// The chunks of a file. Its chunk map has 33 indexes for each window: the reference, and a mask block for each unit. A
+/// set bit hides a byte of the chunk; a missing mask block hides none. Bytes that are hidden, or in no chunk, are read
+/// from the file's pages. Callers have checked the space.
 /// </summary>
 internal sealed class ChunkWindows(Volume volume)
 {
@@ -13,7 +13,10 @@ internal sealed class ChunkWindows(Volume volume)
 
     public const int IndexesPerWindow = 1 + ChunkWire.UnitsPerWindow;
 
-    /// <summary>The most blocks besides masks that a window's new reference takes: it may span two paths.</summary>
+    /// <summary>
+    /// The most blocks, apart from masks, that a window's new reference allocates. The window's indexes may lie under
+    /// two paths of indirect blocks.
+    /// </summary>
     public const int MaxNewBlocks = (2 * BlockMap.MaxIndirect) + ChunkTable.MaxNewBlocks;
 
     private const int UnitBytes = ChunkWire.UnitBytes;
@@ -82,7 +85,9 @@ internal sealed class ChunkWindows(Volume volume)
         return blocks;
     }
 
-    /// <summary>From now on a range reads as the pages have it. A chunk that is wholly hidden is freed.</summary>
+    /// <summary>
+    /// Hides the chunks' bytes in a range, so that it is read from the pages. A chunk that is wholly hidden is freed.
+    /// </summary>
     public void Hide(ref Inode inode, ulong offset, ulong end)
     {
         for (long window = WindowOf(offset); offset < end && StartOf(window) < end && inode.HasChunks; window++)
@@ -110,7 +115,7 @@ internal sealed class ChunkWindows(Volume volume)
         Place(ref inode, window, volume.References.Add(slot, bytes));
 
     /// <summary>Gives a window that has no chunk the chunk and the masks of another.</summary>
-    /// <param name="origin">Reads the other, perhaps in a snapshot.</param>
+    /// <param name="origin">The windows through which the source is read. They may be a snapshot's.</param>
     public void Share(ChunkWindows origin, in Inode source, long from, ref Inode target, long window)
     {
         ChunkWindow shared = origin.Describe(source, from);
@@ -207,7 +212,7 @@ internal sealed class ChunkWindows(Volume volume)
         for (ulong at = offset; at < end; at = UnitEnd(at))
         {
             (int from, int to) = BitsOf(inode, at, end);
-            // A block that stays as it is needs no copy for a snapshot, and no save.
+            // Leave the block alone if its bits are set already: it then needs no copy for a snapshot, and no save.
             if (!MaskBits.AreSet(MaskOf(inode, WindowOf(at), UnitOf(at)), from, to))
             {
                 MaskBits.Set(ChangeMask(ref inode, WindowOf(at), UnitOf(at)), from, to);

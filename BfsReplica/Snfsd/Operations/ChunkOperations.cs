@@ -11,7 +11,9 @@ namespace BfsReplica.Snfsd;
 internal sealed class ChunkOperations(Volume volume, HandleResolver handles, SpaceCheck space, FileContent content,
     WriteScope scope, ChunkReservations reservations, DelegationConflicts conflicts, long holderBlocks)
 {
-    /// <summary>For an Attach besides its chunk: the reference, and a block for inline content.</summary>
+    /// <summary>
+    /// The blocks that an Attach needs besides its chunk: those of the reference, and one for inline content.
+    /// </summary>
     private const int BlocksBesideChunk = ChunkWindows.MaxNewBlocks + 1;
 
     public Errno Reserve(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -26,7 +28,7 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.EOPNOTSUPP;
         }
-        // Holders of delegations rely on free space, and do not hear of reservations.
+        // Leave space for the holders of delegations: they rely on free space, and do not hear of reservations.
         long spareBytes = (volume.Super.Delegations.Count + 1) * holderBlocks * Volume.BlockBytes;
         count = (int)Math.Min(count,
             (Math.Max(volume.Space.LeftBytes, spareBytes) - spareBytes) / ChunkShape.Full(dataFragments).DiskBytes);
@@ -35,7 +37,7 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.ENOSPC;
         }
-        // Chunk maps are freed in steps, which needs the rules of later mounts. The drive may never have had one.
+        // Chunk maps are freed in steps, which needs the newer rules. No mount may have activated those yet.
         volume.ChangeSuper().Rules = FileLimits.Rules;
         body.U8((byte)dataFragments);
         body.I64(volume.TimeNanos);
@@ -69,7 +71,7 @@ internal sealed class ChunkOperations(Volume volume, HandleResolver handles, Spa
         volume.Chunks.Attach(attachment.Slot, attachment.Bytes, attachment.Digest);
         ref Inode inode = ref scope.Begin(number, out uint blocksBefore);
         content.Attach(ref inode, ChunkWindows.WindowOf(attachment.Offset), attachment.Slot, attachment.Bytes);
-        // The replicas cannot see that the content is the same, so only the owner is believed.
+        // The replicas cannot verify that the content is unchanged, so they believe only the file's owner.
         if (attachment.UnchangedNanos != 0 && caller.Owns(inode) && caller.MayKeepSetIds(inode)
             && (!inode.HasCapabilities || caller.IsPrivileged))
         {

@@ -3,7 +3,9 @@ using BfsCore.State;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>MapChunks and ReadMasked. A digest lets a client fetch its chunk, so they check like Read.</summary>
+/// <summary>
+/// MapChunks and ReadMasked. They check permissions like Read, because a digest lets a client fetch its chunk.
+/// </summary>
 internal sealed class ChunkReads(Volume volume, HandleResolver handles, FileContent content)
 {
     public Errno Map(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -23,7 +25,7 @@ internal sealed class ChunkReads(Volume volume, HandleResolver handles, FileCont
         return Errno.Ok;
     }
 
-    /// <summary>One unit as of one moment: its window's chunk, its mask, and its pages up to the file's end.</summary>
+    /// <summary>Reads one unit atomically: its window's chunk, its mask, and its pages up to the file's end.</summary>
     public Errno ReadMasked(ref WireReader reader, scoped in Caller caller, ResultPages? pages, ref WireWriter body)
     {
         Errno status = Resolve(ref reader, caller, ChunkWire.UnitBytes, out uint number, out ulong offset);

@@ -15,10 +15,10 @@ internal struct ChunkReference
     /// <inheritdoc cref="PageVersion.Birth"/>
     public uint Birth;
 
-    /// <summary>What it counts in its file's blocks and in a snapshot's: the whole chunk, even if truncated.</summary>
+    /// <summary>The blocks that it counts for its file or snapshot: the whole chunk, even if truncated.</summary>
     public uint Blocks;
 
-    /// <summary>In a snapshot's dead list, the next entry; of a free reference, the next free one.</summary>
+    /// <summary>In a snapshot's dead list, the next entry. For a free reference, the next free one.</summary>
     public long Next;
 }
 
@@ -31,7 +31,10 @@ internal sealed class ChunkReferences(Volume volume, ChunkTable table)
     /// <summary>Reference i has the number <see cref="First"/> + i, from i = 1 on.</summary>
     public const long First = 1L << 35;
 
-    /// <summary>Counts what has left block maps. Not part of the state: only differences are meaningful.</summary>
+    /// <summary>
+    /// The references, and their blocks, that were removed from block maps. Not part of the state: only differences are
+    /// meaningful.
+    /// </summary>
     public (long Count, long Blocks) Removed { get; private set; }
 
     public bool CanAdd => ChunkRoots.Of(volume) is { LastReference: < int.MaxValue } or { FreeReference: not 0 };
@@ -86,7 +89,7 @@ internal sealed class ChunkReferences(Volume volume, ChunkTable table)
         }
     }
 
-    /// <summary>No file and no snapshot has it any more.</summary>
+    /// <summary>Frees a reference that no file and no snapshot has any more.</summary>
     public void Free(long reference)
     {
         table.RemoveReference(this[reference].Slot);

@@ -3,13 +3,13 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>A client's reserved slots; 0 is none. A new one takes the place of the oldest.</summary>
+/// <summary>A client's reserved slots; 0 marks an unused position. A new reservation replaces the oldest.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct ReservationRing
 {
     public const int Places = 128;
 
-    /// <summary>The date of its last reservation.</summary>
+    /// <summary>The wall-clock time of the client's last reservation.</summary>
     public long ClockNanos;
     public long Next;
     public ReservedSlots Slots;
@@ -55,7 +55,10 @@ internal sealed class ChunkReservations(Volume volume, ChunkTable table)
             && clockNanos - roots.ExpiryCheckedNanos is < 0 or >= CheckNanos;
     }
 
-    /// <summary>One step of background work. An early expiry costs only a retry, so dates will do.</summary>
+    /// <summary>
+    /// Expires reservations, as one step of background work. Wall-clock time is good enough, because an early expiry
+    /// costs only a retry.
+    /// </summary>
     public void Step(long clockNanos)
     {
         if (!IsExpiryDue(clockNanos))

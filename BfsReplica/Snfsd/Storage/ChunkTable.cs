@@ -28,7 +28,9 @@ internal struct ChunkRoots
     /// <summary>The stack of free references; 0 if it is empty.</summary>
     public long FreeReference;
 
-    /// <summary>The clients that may have reservations, and the date at which those were last looked at.</summary>
+    /// <summary>
+    /// The clients that may have reservations, and the wall-clock time of the last check for expired ones.
+    /// </summary>
     public ClientSet Reserving;
     public long ExpiryCheckedNanos;
 
@@ -51,18 +53,22 @@ internal struct ChunkRecord
     public long ReservedNanos;
     public long FreedNanos;
 
-    /// <summary>Of an attached slot, its references; of a free one, the next in the queue.</summary>
+    /// <summary>
+    /// For an attached slot, the number of references. For a free slot, the next slot in the free queue.
+    /// </summary>
     public uint Count;
     public int Bytes;
 
-    /// <summary>Of a reserved slot: the client's index, and the slot's place in its ring.</summary>
+    /// <summary>For a reserved slot: the client's index, and the slot's position in that client's ring.</summary>
     public ushort Client;
     public ushort Place;
     public byte DataFragments;
     public SlotUse Use;
     private readonly ushort _unused;
 
-    /// <summary>What it takes of each host's disk. A reservation claims room for a whole window.</summary>
+    /// <summary>
+    /// The space that the slot takes on each host's disk. A reservation claims room for a whole window.
+    /// </summary>
     public readonly int FragmentBytes => Use switch
     {
         SlotUse.Reserved => ChunkShape.Full(DataFragments).DiskBytes,
@@ -70,7 +76,7 @@ internal struct ChunkRecord
         _ => 0,
     };
 
-    /// <summary>What it takes of the drive.</summary>
+    /// <summary>The blocks that the chunk counts against the drive's size.</summary>
     public readonly int Blocks => ChunkShape.BlocksOf(Bytes);
 }
 
@@ -80,7 +86,10 @@ internal sealed class ChunkTable(Volume volume)
     /// <summary>The most blocks that one more record takes in one of the tables, with the roots' page.</summary>
     public const int MaxNewBlocks = 2 + BlockMap.MaxIndirect;
 
-    /// <summary>By then nearly every replica has saved a checkpoint without the slot's last fragment.</summary>
+    /// <summary>
+    /// How long a freed slot waits before it is reused. By then nearly every replica has saved a checkpoint that lets
+    /// it overwrite the slot's last fragment.
+    /// </summary>
     private const long RestNanos = 60_000_000_000;
 
     /// <inheritdoc cref="IChunkTable.SlotChanged"/>
@@ -92,8 +101,9 @@ internal sealed class ChunkTable(Volume volume)
     public bool CanReserve => ChunkRoots.Of(volume) is { LastSlot: < int.MaxValue } or { FreeSlots: > 0 };
 
     /// <summary>
-    /// With so many free slots beyond half of all, the table grows no further, and slots rest less. It never shrinks,
-    /// so a small drive has fewer.
+    /// If the free slots exceed half of all slots by this many, they are reused without waiting for
+    /// <see cref="RestNanos"/>, and the table stops growing. The table never shrinks, so a small drive has a lower
+    /// limit.
     /// </summary>
     private long MaxSpareSlots => Math.Min(1 << 16, volume.Zones.Blocks / 4);
 
