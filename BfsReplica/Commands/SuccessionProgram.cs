@@ -42,7 +42,7 @@ internal static class SuccessionProgram
             Others = [.. order.Directories.Skip(1)],
             KeepsDigests = true,
         };
-        // Open files keep a replica from starting.
+        // Holding the files open keeps a replica from starting meanwhile.
         ReplicaFiles?[] opened = [.. options.Directories.Select(ReplicaFiles.TryOpen)];
         try
         {

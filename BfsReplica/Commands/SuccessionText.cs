@@ -7,7 +7,7 @@ namespace BfsReplica.Commands;
 /// <summary>What "--from" says about the directories, and about the state that it continues.</summary>
 internal static class SuccessionText
 {
-    /// <summary>A line for each directory: its moment, and what is used of it.</summary>
+    /// <summary>A line for each directory: the time and batch of its state, and what is used of it.</summary>
     public static IEnumerable<string> List(IReadOnlyList<Survivor> survivors, StateChoice choice) =>
         survivors.Select(survivor => $"{survivor.Directory}: {ContentOf(survivor)}; "
             + string.Join("; ", UsesOf(survivor, survivors, choice).DefaultIfEmpty("only members/ is read")));

@@ -9,7 +9,9 @@ using BfsReplica.Rescue;
 namespace BfsReplica.Succession;
 
 /// <summary>Codes the chunks of an earlier cluster for a new one, and stores its replicas' fragments.</summary>
-/// <param name="stores">For each new replica, the directory that gets its store; null if it is to fetch it.</param>
+/// <param name="stores">
+/// For each new replica, the directory that gets its fragments; null if that replica will fetch them.
+/// </param>
 internal sealed class ChunkRecoder(FragmentSources sources, int dataFragments, IReadOnlyList<string?> stores)
     : IDisposable
 {
@@ -39,7 +41,7 @@ internal sealed class ChunkRecoder(FragmentSources sources, int dataFragments, I
         return chunk;
     }
 
-    /// <summary>Makes all fragments durable. The index is only a cache.</summary>
+    /// <summary>Makes all fragments durable. The index is only a cache, and needs no sync.</summary>
     public void Sync() => Array.ForEach(_directories, directory => directory?.Sync(_names));
 
     public void Dispose() => Array.ForEach(_directories, directory => directory?.Dispose());

@@ -11,16 +11,26 @@ namespace BfsReplica.Succession;
 
 /// <summary>
 /// Makes the first state of a new cluster from the drive of an earlier one (docs/internals/state.md, "Succession").
+///
+/// When <see cref="Run"/> returns:
+/// - All replicas that are founded on this machine have the same state, and the origin names its digest.
+/// - The service's pages are at their old offsets, so inode numbers and snapshots are unchanged. All old sessions have
+///   ended, and the drive is not sealed.
+/// - Each chunk has its old slot and length, is coded for the new cluster, and its fragments are synced. The only
+///   exceptions are lost chunks, which need <see cref="SuccessionOrder.AcceptsLoss"/>.
 /// </summary>
 internal sealed class DriveConversion(SuccessionOrder order, RescuedState old, Progress progress)
 {
     private readonly ClusterDirectory _directory = new(order.Cluster);
 
-    /// <summary>The content of the chunks whose fragments were not found.</summary>
+    /// <summary>The size of the chunks that had too few intact fragments.</summary>
     public long LostBytes { get; private set; }
 
     /// <returns>The new cluster, without keys.</returns>
-    /// <exception cref="IOException">The drive does not fit the order, or a disk.</exception>
+    /// <exception cref="IOException">
+    /// The order asks for a smaller drive, chunks are lost and the order does not accept that, or a disk is full or
+    /// failing.
+    /// </exception>
     public ClusterConfig Run()
     {
         ClusterConfig config = Configure();
@@ -30,7 +40,7 @@ internal sealed class DriveConversion(SuccessionOrder order, RescuedState old, P
         progress.Begin("copying the pages", pageBytes);
         first.Fill(first.Region, old.View.Region, old.View.Used.Next, progress.Advance);
         first.Replies.ContinueFrom(old.Drive.Time);
-        // For a rescue that finds neither state.meta nor a cluster file.
+        // Record the size in the state, for a rescue that finds neither state.meta nor a cluster file.
         first.Replies.GrownBytes = config.ServiceStateBytes;
         var service = new FileService(config);
         service.Open(first.Region);
@@ -127,7 +137,10 @@ internal sealed class DriveConversion(SuccessionOrder order, RescuedState old, P
         LostBytes += chunk.Bytes;
     }
 
-    /// <summary>The others can rebuild copies from this machine's, but coded fragments need a seed.</summary>
+    /// <summary>
+    /// The directory for a new replica's fragments. A replica on another machine gets a seed if the data is coded. With
+    /// copies it gets none (null), because it can fetch this machine's copy.
+    /// </summary>
     private string? StoreOf(ReplicaId replica, bool isCoded)
     {
         if (order.Own.Contains(replica.Value))

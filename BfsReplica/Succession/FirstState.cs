@@ -5,7 +5,9 @@ using BfsCore.State;
 
 namespace BfsReplica.Succession;
 
-/// <summary>The files of a new cluster's first checkpoint while they are written, in bounded memory.</summary>
+/// <summary>
+/// Writes the files of a new cluster's first checkpoint. It saves in steps, so that its memory is bounded.
+/// </summary>
 internal sealed class FirstState(string directory, ClusterConfig config) : IDisposable
 {
     private const int PageBytes = PagedState.PageBytes;
@@ -35,11 +37,11 @@ internal sealed class FirstState(string directory, ClusterConfig config) : IDisp
         }
     }
 
-    /// <param name="finished">Another replica's, after <see cref="Finish"/>.</param>
+    /// <param name="finished">Another replica's first state, after its <see cref="Finish"/>.</param>
     public void CopyFrom(FirstState finished, Action<long> onBytes) => Fill(Pages.Window(0, Pages.SizeBytes),
         finished.Pages.Window(0, Pages.SizeBytes), finished.Pages.NextUsedPage, onBytes);
 
-    /// <summary>Invalidates all spans into the state.</summary>
+    /// <summary>Saves if much is unsaved. That invalidates all spans into the state.</summary>
     public void SaveIfDue()
     {
         if (_file.UnsavedBytes >= StateFile.LargeBytes)

@@ -4,12 +4,15 @@ using BfsCore.Hosting.Chunks;
 
 namespace BfsReplica.Succession;
 
-/// <summary>The lasting clients of an earlier cluster that a new one may keep.</summary>
+/// <summary>
+/// Selects the clients of an earlier cluster that a new one may keep. Ephemeral clients and siblings are never kept.
+/// </summary>
 internal static class KeptClients
 {
     /// <summary>
-    /// The state does not cover the cluster file, so f+1 replicas must list a client alike, or all if there are fewer.
-    /// And no later change that any directory has may have revoked it.
+    /// The state's digest does not cover the cluster file. So a client is kept only if f+1 replicas list it with the
+    /// same key and rights, or all that have a cluster file if they are fewer. It must also not be revoked by a later
+    /// change in any directory.
     /// </summary>
     /// <param name="notes">Receives why clients are not kept.</param>
     /// <returns>Null if the chosen state has no cluster file.</returns>
@@ -45,7 +48,10 @@ internal static class KeptClients
         return [.. kept];
     }
 
-    /// <summary>The directories that may have the members/ of a replica's directory, or of its chunk store.</summary>
+    /// <summary>
+    /// Where members/ may be: in the replica's directory or in its parent. The argument may also be the replica's chunk
+    /// store.
+    /// </summary>
     private static string[] PlacesOfMembers(string directory)
     {
         string replica = Path.GetFileName(directory) == FragmentLayout.DirectoryName
@@ -53,7 +59,10 @@ internal static class KeptClients
         return [replica, Path.GetDirectoryName(replica) ?? replica];
     }
 
-    /// <summary>Only the signatures count, so one directory suffices, and none can make a change up.</summary>
+    /// <summary>
+    /// Applies the later changes that are validly signed. No directory can forge a signature, so a change counts even
+    /// if only one directory has it.
+    /// </summary>
     private static ClusterConfig AfterLaterChanges(ClusterConfig members, IEnumerable<MemberChange> found)
     {
         Authority authority = members.Authority;

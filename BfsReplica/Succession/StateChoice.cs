@@ -2,7 +2,17 @@ using BfsCore;
 
 namespace BfsReplica.Succession;
 
-/// <summary>Decides which state a new cluster continues (docs/internals/state.md, "Succession").</summary>
+/// <summary>
+/// Decides which state a new cluster continues (docs/internals/state.md, "Succession").
+///
+/// Invariants:
+/// - <see cref="Chosen"/> is intact.
+/// - If <see cref="Confirmed"/> is set, the chosen state and f others, all of different replicas, had the same digest
+///   after that batch. Its later batches may rest on one replica's word.
+/// - Otherwise it is the most advanced intact state, and <see cref="Rival"/> is set if another contradicts it.
+/// - <see cref="Refusal"/> never allows a choice with a rival. It allows one with <see cref="Later"/> changes only if
+///   the operator accepts their loss.
+/// </summary>
 internal sealed class StateChoice
 {
     /// <summary>Every replica has left an intact state.</summary>
@@ -26,7 +36,7 @@ internal sealed class StateChoice
         Later = [.. survivors.Where(IsLater).OrderByDescending(survivor => survivor.Reach)];
     }
 
-    /// <summary>f+1.</summary>
+    /// <summary>f+1: how many different replicas must agree to confirm a state.</summary>
     public int Witnesses { get; }
 
     public Survivor Chosen { get; }
@@ -69,8 +79,9 @@ internal sealed class StateChoice
     }
 
     /// <summary>
-    /// The most advanced state, unless its last batches are suspect: they follow a seal, or no other replica has them
-    /// although all are there, and a sync is on the disks of f+1 correct ones.
+    /// Picks the most advanced of the states that passed through the agreed digest. But it prefers a state that ends
+    /// exactly there if later batches are suspect. They are if the drive was sealed, or if all replicas' states are
+    /// here: a synced batch is on the disks of f+1 correct replicas, so it would be confirmed.
     /// </summary>
     private static Survivor Among(Witnessed agreed, Survivor[] intact)
     {
@@ -81,15 +92,17 @@ internal sealed class StateChoice
 
     private bool IsLater(Survivor other)
     {
-        // A client gets no result before a quorum has the batch. With all replicas here, f+1 would confirm that batch.
+        // A client gets a result only after a quorum has the batch. If all replicas are here, f+1 would confirm such a
+        // batch, so the other state need agree only through its committed batches.
         if (other.IsIntact && Chosen.AgreesWith(other, through: _hasAllReplicas ? other.Committed : other.Reach))
         {
             return false;
         }
-        // Batches go on while a drive is sealed, but change no file. A seal that was undone proves nothing.
+        // Batches continue while a drive is sealed, but change no file. So later batches do not matter if the other
+        // state still has the same seal. A different seal proves nothing: the first was undone.
         bool hasSameSeal = Chosen.SealedNanos != 0 && other.State is not null && other.Seq == other.Reach
             && other.SealedNanos == Chosen.SealedNanos;
-        // A cluster that was restored from a backup counts its batches again from there.
+        // A cluster that was restored from a backup reuses batch numbers, so compare the times too.
         bool isLaterInTime = other.State?.Drive.TimeNanos > Chosen.Drive.TimeNanos;
         return (other.Reach > Chosen.Seq || isLaterInTime) && !hasSameSeal;
     }

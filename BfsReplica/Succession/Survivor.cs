@@ -31,13 +31,15 @@ internal sealed class Survivor
     /// <summary>A bit for each replica whose directory this may be; never zero.</summary>
     public ulong PossibleReplicas { get; }
 
-    /// <summary>The last batch that it knows to have committed; zero if it shows none.</summary>
+    /// <summary>The last batch that this directory records as committed; zero if there is none.</summary>
     public SeqNum Committed { get; }
 
-    /// <summary>The last batch that it has, or knows to have committed; zero if it shows none.</summary>
+    /// <summary>
+    /// The last batch that this directory's state has executed, or that it records as committed; zero if there is none.
+    /// </summary>
     public SeqNum Reach { get; }
 
-    /// <summary>These need a <see cref="State"/>.</summary>
+    /// <summary>Requires a <see cref="State"/>, as do <see cref="Seq"/> and <see cref="SealedNanos"/>.</summary>
     public OfflineDrive Drive => State!.Drive;
 
     public SeqNum Seq => Drive.Seq ?? default;
@@ -45,11 +47,11 @@ internal sealed class Survivor
     /// <summary>When the drive was sealed; 0 if it is not.</summary>
     public long SealedNanos => State!.View.Volume.Super.SealedNanos;
 
-    /// <summary>How many of them are certain to be of different replicas.</summary>
+    /// <summary>Counts the survivors that certainly belong to different replicas.</summary>
     public static int CountReplicas(IEnumerable<Survivor> survivors)
     {
         List<Survivor> counted = [];
-        // One that may be of any replica must not displace several that are known.
+        // Count the least ambiguous first: a directory that may be any replica's must not displace several known ones.
         foreach (Survivor survivor in survivors.OrderBy(survivor => ulong.PopCount(survivor.PossibleReplicas)))
         {
             if (!counted.Exists(survivor.MayBeSameReplicaAs))
@@ -71,8 +73,8 @@ internal sealed class Survivor
         other.Drive.Digests.TryGetValue(own.Key, out Digest digest) && digest != own.Value);
 
     /// <summary>
-    /// No file names its replica, but a replica stores the key counters of all others. Where that leaves a choice, the
-    /// directory's name decides.
+    /// Infers which replica a directory belongs to, since no file says so. A replica stores the key counters of the
+    /// others, so it is one whose counter is missing. If several are missing, the directory's name decides.
     /// </summary>
     private static ulong FindReplicas(string directory, int replicas)
     {
@@ -86,7 +88,7 @@ internal sealed class Survivor
         return (named.Length > 0 ? named : possible).Aggregate(0UL, (bits, id) => bits | (1UL << id));
     }
 
-    /// <summary>Needs no image, which may be lost or damaged.</summary>
+    /// <summary>Reads only state.meta and the log, because the image may be lost or damaged.</summary>
     private static SeqNum LastCommittedIn(string directory, ClusterConfig cluster)
     {
         StateMeta? meta = StateMeta.Decode(ReplicaFiles.ReadMeta(directory));

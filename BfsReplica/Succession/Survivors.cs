@@ -41,7 +41,9 @@ internal sealed class Survivors : IDisposable
         }
     }
 
-    /// <summary>Whether it may tell of later batches or revocations, even without an image or chunks.</summary>
+    /// <summary>
+    /// Whether a directory has files that may show later batches or revocations, even without an image or chunks.
+    /// </summary>
     private static bool HasRecords(string directory) =>
         Array.Exists(["votes.0", "votes.1", "state.meta", "cluster.json", "members"],
             name => Path.Exists(Path.Combine(directory, name)));

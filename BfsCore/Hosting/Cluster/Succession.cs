@@ -6,15 +6,19 @@ namespace BfsCore.Hosting;
 
 /// <summary>What "--from" asks of the replica's program, which knows the drive's format.</summary>
 /// <param name="Cluster">The new cluster's directory.</param>
-/// <param name="Directories">Those of the earlier cluster's replicas, or only their chunk stores or members.</param>
+/// <param name="Directories">
+/// The earlier cluster's replica directories. An entry may also be just a chunk store or a members directory.
+/// </param>
 /// <param name="Own">The new replicas that get the state here. The others fetch it.</param>
-/// <param name="Places">For clients.</param>
-/// <param name="Data">Null keeps the layout, like the size.</param>
-/// <param name="AcceptsLoss">Chunks with too few fragments stay lost, and so do changes after the chosen state.</param>
+/// <param name="Places">The number of places for clients.</param>
+/// <param name="Data">Null keeps the earlier layout, as a null <paramref name="SizeBytes"/> keeps the size.</param>
+/// <param name="AcceptsLoss">
+/// Found the cluster even if chunks with too few fragments, or changes after the chosen state, are lost.
+/// </param>
 internal sealed record SuccessionOrder(string Cluster, IReadOnlyList<string> Directories, string Scratch, int Replicas,
     FaultModel Tolerates, IReadOnlyList<int> Own, int Places, DataLayout? Data, long? SizeBytes, bool AcceptsLoss)
 {
-    /// <summary>The first argument of that program.</summary>
+    /// <summary>The first argument of the replica's program, which selects the succession.</summary>
     public const string Verb = "succeed";
 
     public static SuccessionOrder Parse(string text) =>
@@ -24,8 +28,10 @@ internal sealed record SuccessionOrder(string Cluster, IReadOnlyList<string> Dir
 }
 
 /// <summary>What the new cluster's file must say, and what its founder must know.</summary>
-/// <param name="Clients">The earlier cluster's lasting members; null if its cluster file was not found.</param>
-/// <param name="Remarks">A sentence each.</param>
+/// <param name="Clients">
+/// The earlier cluster's clients that may be kept; null if its cluster file was not found.
+/// </param>
+/// <param name="Remarks">Notes and warnings for the operator, one sentence each.</param>
 internal sealed record SuccessionResult(Origin Origin, long SizeBytes, DataLayout Data,
     IReadOnlyList<ClientInfo>? Clients, IReadOnlyList<string> Remarks)
 {

@@ -6,6 +6,9 @@ namespace BfsCore;
 /// <param name="LayoutBytes">The size that the service's region was first laid out for.</param>
 internal sealed record Origin(Digest Cluster, Digest Root, long LayoutBytes)
 {
-    /// <summary>The first checkpoint. The state is written in steps, which take the numbers below it.</summary>
+    /// <summary>
+    /// The number of the first checkpoint. The state is saved in steps while it is written, and these use the numbers
+    /// below.
+    /// </summary>
     public static SeqNum Checkpoint => new(1 << 22);
 }
