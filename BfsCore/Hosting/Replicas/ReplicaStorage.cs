@@ -22,7 +22,9 @@ internal sealed class ReplicaStorage : IDisposable
     private Replica? _replica;
     private readonly bool _recovers;
 
-    /// <summary>A replica that denies what it had synced is then one of them.</summary>
+    /// <summary>
+    /// If so, a replica that has lost synced records may continue, as one of the f tolerated failures.
+    /// </summary>
     private readonly bool _toleratesLiars;
     private readonly ILogger _logger;
 
@@ -46,7 +48,7 @@ internal sealed class ReplicaStorage : IDisposable
             if (config.Durability == Durability.Memory && _votes is { IsEmpty: true, WasRotating: true })
             {
                 // A long generation is not synced before the other file is overwritten, so a power failure may lose
-                // both. The image remains, and with a first record the replica does not count as blank.
+                // both. The image remains, so write a first record, which keeps the replica from counting as blank.
                 new VoteWriter(_votes).Mark(VoteRecordKind.NonVoting, default, default, default);
             }
             Saver = new StateSaver(host, config, _file, _votes, logger, post) { Ended = OnSaveEnded };
@@ -76,7 +78,7 @@ internal sealed class ReplicaStorage : IDisposable
             {
                 return storage;
             }
-            // Only the log is of that release.
+            // The log has bulk records of release 1.1.0, although no other file needs the conversion.
             storage.Dispose();
         }
         conversion.Run();
@@ -129,7 +131,8 @@ internal sealed class ReplicaStorage : IDisposable
         {
             _logger.LogWarning("{Message}; the replica continues with its present log", e.Message);
         }
-        // Before the first vote: the previous clean stop must not appear to be the latest event.
+        // Sync before the first vote. Otherwise, after a power failure, the log could still claim the previous clean
+        // stop.
         _votes.Sync();
         Saver.Idle.Saved(replica.LastExecuted.Value);
         return problem;
@@ -141,10 +144,10 @@ internal sealed class ReplicaStorage : IDisposable
     /// <summary>The files were damaged when the replica started.</summary>
     public bool WasDamaged => _file.Status == StateFileStatus.Damaged;
 
-    /// <summary>The agreed time of a stable checkpoint that the image has had; 0 if none is known.</summary>
+    /// <summary>The agreed time of a stable checkpoint that was saved to the image; 0 if none is known.</summary>
     public long SavedNanos { get; private set; }
 
-    /// <summary>Has the present state saved soon, however little of it has changed.</summary>
+    /// <summary>Asks for a checkpoint and its save soon, however little has changed.</summary>
     public void SaveSoon()
     {
         _isSaveWanted = true;
@@ -201,7 +204,8 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// The replica has found that its state matches no checkpoint. The saved one must not prevent saving a correct one.
+    /// Call when the replica finds that its state matches no checkpoint. Forgets the saved checkpoint, whose number
+    /// must not prevent the save of a correct, lower one.
     /// </summary>
     public void OnDistrusted()
     {

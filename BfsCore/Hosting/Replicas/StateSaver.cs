@@ -26,7 +26,9 @@ internal sealed class StateSaver
     /// <summary>The pages written in one step at the start of a save.</summary>
     private const int WrittenPagesPerStep = 128;
 
-    /// <summary>The minimum interval of periodic log syncs: one second cost PostMark a fifth of its speed.</summary>
+    /// <summary>
+    /// The minimum interval of periodic log syncs. Syncing every second would cost PostMark a fifth of its speed.
+    /// </summary>
     private const long SyncMillis = 5_000;
 
     private readonly IStorageSystem _system;
@@ -35,8 +37,8 @@ internal sealed class StateSaver
     private readonly ILogger _logger;
     private readonly Action<Action> _post;
 
-    // The sync step of the save in progress, the end of the log's rotation with it, and for an idle save what had been
-    // executed at its start.
+    // The sync step of the save in progress; the callback that ends the log's rotation with that save; and, for an idle
+    // save, the last batch executed when it began.
     private IBackgroundJob? _saving;
     private Action<bool>? _endRotation;
     private long? _idleSince;
@@ -97,15 +99,15 @@ internal sealed class StateSaver
     /// <summary>A full disk has made a save fail, and none has succeeded since.</summary>
     public bool LacksSpace { get; private set; }
 
-    /// <summary>Whether the replica can continue with what is unsaved.</summary>
+    /// <summary>Whether the unsaved state is small enough to stay in memory.</summary>
     public bool FitsInMemory => _file.UnsavedBytes <= GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart;
 
     /// <summary>Called on the server's thread when a background save has ended, successfully or not.</summary>
     public Action? Ended { get; set; }
 
     /// <summary>
-    /// Backpressure: how much more may be ordered during the save in progress. Without one there is no limit, because
-    /// only further batches lead to the next.
+    /// Backpressure: how much more may be ordered during the save in progress. Without a save there is no limit,
+    /// because only further batches can trigger the next one.
     /// </summary>
     public long UnsavedRoomBytes() => _file.IsSaving ? Space.UnsavedRoomBytes : long.MaxValue;
 
@@ -132,7 +134,7 @@ internal sealed class StateSaver
     }
 
     /// <summary>Saves a stable checkpoint in the background.</summary>
-    /// <param name="idleSince">For an idle save, what has been executed.</param>
+    /// <param name="idleSince">For an idle save, the last executed batch; otherwise null.</param>
     public void Begin(SeqNum stable, long? idleSince)
     {
         Space.BeginSave(Engine?.SpaceUsed - FragmentBytes());
@@ -150,7 +152,7 @@ internal sealed class StateSaver
     }
 
     /// <summary>The log rotates with the save in progress.</summary>
-    /// <param name="end">Is told whether the save has succeeded.</param>
+    /// <param name="end">Gets true if the save succeeded.</param>
     public void RotatesLog(Action<bool> end) => _endRotation = end;
 
     /// <summary>Saves on the calling thread, for a clean stop. No save may be in progress.</summary>
@@ -173,7 +175,10 @@ internal sealed class StateSaver
         }
     }
 
-    /// <summary>Before the files are closed. A save is still running only after a failure.</summary>
+    /// <summary>
+    /// Waits for the sync step before the files are closed. A save is still running then only if the replica has
+    /// failed.
+    /// </summary>
     public void Abandon() => _saving?.Wait();
 
     /// <summary>A failed save is retried later; the unsaved state stays in memory.</summary>
@@ -190,7 +195,8 @@ internal sealed class StateSaver
             _retryMillis = _system.NowMillis + _backoffMillis;
             _backoffMillis = Math.Min(2 * _backoffMillis, MaxRetryMillis);
             _logger.LogError("{Message}; the replica continues, and retries later", e.Message);
-            // As at a start. Until that journal is applied, no save can free the space of removed files.
+            // Free the log's spare file, as a start would. Until the pending journal is applied, no save can free the
+            // space of removed files.
             if (DurableFile.IsDiskFull(e) && _file.HasPendingJournal && _votes?.TryFreeSpare() == true)
             {
                 // The next rotation waits for a sync.
@@ -252,7 +258,10 @@ internal sealed class StateSaver
 
     private void RunSave() => _saving = _system.Start(_file.RunSave, ended => _post(() => EndSaveIncrementally(ended)));
 
-    /// <summary>Leaves a save's end, which calls the replica, to the event loop: a batch may be executing.</summary>
+    /// <summary>
+    /// Enlarges the files. A save in progress is only synced here. Its last step calls the replica, which may be
+    /// executing a batch now, so it is left to the event loop.
+    /// </summary>
     private void Grow(TreeLayout grown)
     {
         long start = _system.NowMillis;

@@ -9,7 +9,9 @@ internal static class DurableFile
 {
     /// <summary>Writes a temporary file, syncs it, renames it and syncs the directory.</summary>
     /// <param name="secret">The file is readable only by its owner from the start.</param>
-    /// <exception cref="IOException">I/O failed; the old content is still there.</exception>
+    /// <exception cref="IOException">
+    /// I/O failed. The old content is still there, unless only the final sync of the directory failed.
+    /// </exception>
     public static void Replace(string path, ReadOnlySpan<byte> content, bool secret = false) =>
         Replace(SystemStorage.Instance, path, content, secret);
 

@@ -213,7 +213,7 @@ public sealed class FileStableStore : IStableStore
     private static ReadOnlySpan<byte> CopyIn(ReadOnlySpan<byte> found, int index) =>
         index == 0 ? found[..(found.Length / 2)] : found[(found.Length / 2)..];
 
-    /// <returns>The index of a copy; null if both are damaged.</returns>
+    /// <returns>The index of the newest intact copy; null if both are damaged.</returns>
     private static int? NewestIntact(ReadOnlySpan<byte> found)
     {
         ReadOnlySpan<byte> first = CopyIn(found, 0), second = CopyIn(found, 1);

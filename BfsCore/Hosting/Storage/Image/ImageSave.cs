@@ -10,7 +10,8 @@ namespace BfsCore.Hosting.Storage;
 internal sealed class ImageSave(IStateDisk disk, JournalReserve reserve, PagedState state, StateMeta before,
     StateMeta target)
 {
-    // The progress of the first step until it is complete, and of the last. Each yields the pages that it has handled.
+    // The progress of the first step (null once it is complete) and of the last. Each iterator yields the number of
+    // pages that it has handled.
     private IEnumerator<int>? _writing;
     private IEnumerator<int>? _remapping;
 
@@ -23,13 +24,13 @@ internal sealed class ImageSave(IStateDisk disk, JournalReserve reserve, PagedSt
 
     public bool JournalIsDurable { get; private set; }
 
-    /// <summary>Of the first or the second step.</summary>
+    /// <summary>The failure of the first or the second step.</summary>
     public IOException? Failure { get; private set; }
 
     /// <summary>
-    /// Before <see cref="Begin"/>, on a full disk: punches the cleared pages ahead of the commit, for their space. Only
-    /// a partial image can afford that: after a crash they do not match their digests, and are cleared or fetched
-    /// again.
+    /// Call before <see cref="Begin"/> on a full disk. Frees the cleared pages in the image before the save commits, to
+    /// gain their space. That is safe only for a partial image: after a crash those pages do not match their digests,
+    /// and are cleared or fetched again.
     /// </summary>
     /// <param name="partial">Describes the image as it is, as partial.</param>
     public void MakeRoom(MetaFile meta, StateMeta partial)
@@ -130,7 +131,9 @@ internal sealed class ImageSave(IStateDisk disk, JournalReserve reserve, PagedSt
         return false;
     }
 
-    /// <summary>The files have grown after the second step: the last starts again, in the new mappings.</summary>
+    /// <summary>
+    /// Restarts the last step in the new mappings, because the files have grown after the second step.
+    /// </summary>
     public void MoveTo(TreeLayout grown) => (Target, _remapping) = (Target.In(grown), null);
 
     private void EndWriting()

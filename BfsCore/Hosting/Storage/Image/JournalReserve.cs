@@ -58,7 +58,9 @@ internal sealed class JournalReserve(IStateDisk disk)
     /// Retries a write on a full disk, each time after freeing more of the journal's unused blocks. Freeing all at once
     /// would let whatever filled the disk take the rest.
     /// </summary>
-    /// <param name="journal">Is never truncated; as a last resort it loses the pages that the image has.</param>
+    /// <param name="journal">
+    /// The journal in use. It is never truncated; as a last resort, its pages that the image already has are freed.
+    /// </param>
     /// <param name="write">Must be idempotent.</param>
     public void Spend(StateJournal? journal, Action write)
     {

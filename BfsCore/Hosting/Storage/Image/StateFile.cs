@@ -64,7 +64,7 @@ internal sealed class StateFile : IDisposable
     // A complete journal that is not fully applied, because an earlier save failed half way.
     private StateJournal? _pending;
 
-    // No save has ended since the image was found not to be its checkpoint's.
+    // The image was found not to match its checkpoint, and no save has succeeded since.
     private bool _isUnknown;
 
     // The last save has failed for lack of space.
@@ -305,7 +305,7 @@ internal sealed class StateFile : IDisposable
         (_pending, _isUnknown) = (null, true);
     }
 
-    /// <summary>How much of the image below an offset may be no hole.</summary>
+    /// <summary>An upper bound of the bytes below an offset that are data in the image, not holes.</summary>
     internal long DataBytesBelow(long limit)
     {
         if (_disk.SeekMayBlock)
@@ -391,7 +391,8 @@ internal sealed class StateFile : IDisposable
         }
         else
         {
-            // Its header may have reached the disk, and the next save overwrites the new pages that it relies on.
+            // The journal's header may be on disk, and the next save overwrites the new pages that the journal relies
+            // on. So remove the journal durably.
             _reserve.Truncate(syncs: true);
         }
         throw CannotSave(save.Target, failure);
@@ -435,7 +436,9 @@ internal sealed class StateFile : IDisposable
         });
     }
 
-    /// <returns>The new mapping. It precedes the commit, because a start must be able to map the files.</returns>
+    /// <returns>
+    /// The new mapping. It is made before the commit, to be sure that a later start can map the files too.
+    /// </returns>
     private IImageMemory ExtendFiles(DigestFile digests, TreeLayout grown)
     {
         IImageMemory? image = null;
@@ -450,7 +453,7 @@ internal sealed class StateFile : IDisposable
             _disk.Sync(StatePart.Image);
             image = _disk.MapImage();
             _reserve.Spend(_save?.Journal, () => digests.Extend(grown, _digests));
-            // While the state is being repaired, state.meta describes another content than _meta, or none.
+            // Update state.meta as it is on disk. During a repair of the state, it differs from _meta or is unreadable.
             if (StateMeta.Decode(_disk.ReadMeta()) is { } written)
             {
                 _reserve.Spend(_save?.Journal, () => _metaFile.Write(written.In(grown)));

@@ -22,7 +22,7 @@ internal sealed class StateJournal
     private const int ChecksumOffset = 112;
     private const int HeaderBytes = ChecksumOffset + Digest.SizeBytes;
 
-    /// <summary>The format without the used range, which has the checksum at that offset.</summary>
+    /// <summary>The earlier format. It has no used range, and has the checksum at <see cref="UsedOffset"/>.</summary>
     private const uint OldFormat = 1;
 
     /// <summary>As <see cref="Format"/>, for a partial target. Earlier releases must not replay it.</summary>
@@ -30,7 +30,9 @@ internal sealed class StateJournal
     private const int ChunkPages = 256;
     private const int MaxHolePages = 2048;
 
-    /// <summary>Only read: release 1.1.0 set it in the index of a page that the image held already.</summary>
+    /// <summary>
+    /// Never written, only read: release 1.1.0 set this bit in the index of a page that the image held already.
+    /// </summary>
     private const long PlacedBit = long.MinValue;
 
     private static readonly byte[] NoHeader = new byte[HeaderBytes];
@@ -40,7 +42,7 @@ internal sealed class StateJournal
     /// <summary>The entries whose content has left the journal, and is in the image.</summary>
     private readonly HashSet<int> _moved;
 
-    /// <summary>The last <see cref="Apply"/> has written so many entries, and no sync has failed since.</summary>
+    /// <summary>How many entries the last <see cref="Apply"/> has written; 0 if a sync has failed since.</summary>
     private int _applied;
 
     private StateJournal(StateMeta target, byte[] table, HashSet<int> moved) =>
@@ -223,7 +225,10 @@ internal sealed class StateJournal
         return true;
     }
 
-    /// <summary>If it fails, the pages must be written again: the next sync would not report them.</summary>
+    /// <summary>
+    /// If the sync fails, the pages must be written again: the kernel marks them clean, and the next sync would succeed
+    /// without them.
+    /// </summary>
     private void SyncImage(IStateDisk disk)
     {
         int applied = _applied;
@@ -362,8 +367,8 @@ internal sealed class StateJournal
     }
 
     /// <summary>
-    /// The length of a run of adjacent pages, all zero, all moved or all neither, within one chunk. Holes
-    /// are bounded too: punching one may issue a discard, which stalls the log's syncs.
+    /// The length of a run of adjacent pages of one kind (zero, moved or ordinary) that one write or punch can handle.
+    /// Runs of zero pages are bounded too: punching a hole may issue a discard, which stalls the log's syncs.
     /// </summary>
     private int RunLength(int first, bool zero)
     {

@@ -12,7 +12,7 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
     /// </summary>
     public const long ReserveBytes = 24L << 20;
 
-    /// <summary>Exceeds the batches between two checkpoints, except during bulk writes.</summary>
+    /// <summary>More than the log grows between two checkpoints, except during bulk writes.</summary>
     private const long ShortLogBytes = 16L << 20;
 
     /// <summary>The most that each file retains while the replica is idle.</summary>
@@ -144,7 +144,7 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
         return step();
     }
 
-    /// <summary>A log that has filled its file would end the replica again at its first vote.</summary>
+    /// <summary>Makes room in a full log file. Otherwise the replica would exit again at its first vote.</summary>
     internal void MakeRoomForStart()
     {
         VoteLogPart current = _parts[_current];
@@ -161,7 +161,8 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
     internal bool TryFreeSpare()
     {
         (VoteLogPart current, VoteLogPart spare) = Parts;
-        // A later generation is torn, and VoteLogRepair may need the one just before.
+        // Keep the spare file if it has a later generation, which is then torn, or the generation just before, which
+        // VoteLogRepair may need.
         bool isNeeded = _rotatingInto is not null || _current != _previous || HasLostRecords || current.IsTorn
             || (spare.Header.Generation > 0 && spare.Header.Generation + 1 >= current.Generation);
         if (isNeeded || spare.IsSmallest)
@@ -254,7 +255,7 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
         }
         catch (IOException e) when (DurableFile.IsDiskFull(e) && _parts.Any(part => part.Length < ReserveBytes))
         {
-            // A start has spent the reserve. What is left of it may have gone to the other file with a rotation.
+            // A start has spent part of the reserve. After a rotation, the rest may be in the spare file.
             if (!TryFreeSpare())
             {
                 throw;
@@ -429,7 +430,9 @@ public sealed class VoteLogFile : IVoteLog, IDisposable
         }
     }
 
-    /// <summary>At a start. <see cref="Begin"/> still syncs, for what the start writes afterwards.</summary>
+    /// <summary>
+    /// Syncs the log during startup. <see cref="Begin"/> still syncs again, for what startup writes afterwards.
+    /// </summary>
     private void SyncAsFound()
     {
         Sync();

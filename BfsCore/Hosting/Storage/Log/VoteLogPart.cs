@@ -34,7 +34,9 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>The written part of the tail page, followed by space for the next record.</summary>
     private byte[] _pages = new byte[2 * PageBytes];
 
-    /// <summary>The tail page's offset in {_pages}, after the last record's other pages.</summary>
+    /// <summary>
+    /// The offset of the tail page in <see cref="_pages"/>. The last record's other pages precede it.
+    /// </summary>
     private int _tailPageAt;
     private int _reserved;
     private long _retainedBytes;
@@ -115,7 +117,7 @@ internal sealed class VoteLogPart : IDisposable
                 HasBulkRecords |= records.Current[0] >= FirstBulkKind;
             }
         });
-        // Also if the next page is unreadable: the next record rewrites this one.
+        // Load the tail page even after a read error further on, because the next record rewrites this page.
         int begun = (int)(End % PageBytes);
         TryRead(() => records.Get(End - begun, begun).CopyTo(_pages));
     }
@@ -284,7 +286,7 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    /// <returns>Whether the file has room for the votes of some checkpoints.</returns>
+    /// <returns>Whether the file has room for the votes of a few checkpoint periods.</returns>
     public bool TryMakeRoom()
     {
         long wanted = End + (StepBytes / 2);
@@ -325,7 +327,7 @@ internal sealed class VoteLogPart : IDisposable
         {
             if (_file.Length > Length)
             {
-                // Others may need what a part of the step has taken.
+                // Give back what the failed allocation took, because other files may need the space.
                 _file.Resize(Length);
             }
             throw new StateFileException($"cannot extend the vote log: {e.Message}: make room on the disk", e);

@@ -85,7 +85,9 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
         return true;
     }
 
-    /// <summary>Whether a record continues the checksum of the next one, whose content may be broken.</summary>
+    /// <summary>
+    /// Whether the next record, whose content may be broken, is followed by one that continues its stored checksum.
+    /// </summary>
     public bool IsFollowedByRecord()
     {
         ulong header = BinaryPrimitives.ReadUInt64LittleEndian(Get(Position.Offset, VoteLogPosition.RecordHeaderBytes));

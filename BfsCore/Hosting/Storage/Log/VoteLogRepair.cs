@@ -23,7 +23,7 @@ internal static class VoteLogRepair
             return false;
         }
         (Start older, Start newer) = a.Generation < b.Generation ? (a, b) : (b, a);
-        // A replica that has the state but no space for its image logs the digest.
+        // A base with a digest is valid above the image: the replica had the state, but no space to save it.
         if (newer.Generation != older.Generation + 1 || older.Seq > image || newer.Seq <= image || newer.HasDigest)
         {
             return false;
