@@ -4,14 +4,17 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// After a power failure, a view may leave out the checkpoint that this replica has fetched for an earlier view. No
-/// rollback undoes a transfer, so nothing executes on that state until others confirm it. The replica keeps it
-/// meanwhile: if several have fetched it, the next view must start there.
+/// After a power failure, a view may leave out the checkpoint that this replica fetched for an earlier view. A state
+/// transfer cannot be rolled back, so nothing executes on that state until others confirm it. The replica keeps the
+/// state meanwhile: if several replicas have fetched it, the next view must start there.
 /// </summary>
 internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes,
     ICheckpointRule rule)
 {
-    /// <summary>Not the latest: a primary's choice can fall while its transfer goes on.</summary>
+    /// <summary>
+    /// The highest checkpoint that was fetched as the start of a view. It need not be the latest: a primary may choose
+    /// a lower one while its transfer runs.
+    /// </summary>
     private SeqNum _highestFetchedStart;
 
     /// <summary>The checkpoints that the last view may have left out.</summary>
@@ -34,7 +37,7 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
     {
         bool wasInDoubt = machine.IsInDoubt;
         _doubtful = (start, _highestFetchedStart);
-        // A later start that has to be fetched confirms nothing, and its transfer may be abandoned.
+        // A later start that must first be fetched confirms nothing, because its transfer may be abandoned.
         if (isHere || start <= core.Marks.Stable)
         {
             Judge(core.Marks.Stable);
@@ -46,7 +49,7 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
         }
     }
 
-    /// <param name="checkpoint">The state rests on it from now on.</param>
+    /// <param name="checkpoint">The checkpoint on which the state is based from now on.</param>
     public void Judge(SeqNum checkpoint)
     {
         machine.IsInDoubt = checkpoint > _doubtful.Above && checkpoint <= _doubtful.Through && !rule.FetchesAreFinal;
@@ -57,7 +60,9 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
         }
     }
 
-    /// <summary>Acts on the announcements since the doubt began.</summary>
+    /// <summary>
+    /// Ends the doubt, or marks the state as diverged, if the CHECKPOINTs since the doubt began decide it.
+    /// </summary>
     public void Review()
     {
         if (!machine.IsInDoubt || !machine.IsWhole)
@@ -81,7 +86,7 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
         }
     }
 
-    /// <summary>For a new generation of the log.</summary>
+    /// <summary>Logs the doubt again, in a new generation of the log.</summary>
     public void Log()
     {
         if (_highestFetchedStart.Value > 0 && _highestFetchedStart >= core.Marks.Stable)
@@ -96,7 +101,10 @@ internal sealed class CheckpointDoubt(ReplicaCore core, PagedState pages, StateM
 
     public void Replay(in VoteRecord record) => _replayed = (record.Seq, record.Digest);
 
-    /// <summary>The digest decides, because the image may be from before or after the state's replacement.</summary>
+    /// <summary>
+    /// Restores the logged doubt if the image has the digest in doubt. The image may also have been saved after that
+    /// state was replaced.
+    /// </summary>
     public void EndReplay()
     {
         SeqNum stable = core.Marks.Stable;

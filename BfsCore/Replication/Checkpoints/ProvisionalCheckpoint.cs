@@ -3,9 +3,9 @@ using System.Numerics;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// After a power failure of all replicas, a view may begin with a state that only some had retained; the next view,
-/// decided by others, may begin before it. Such a checkpoint is provisional, and nobody is told what it contains, until
-/// a quorum has it stable (docs/internals/durability.md, "After a power failure").
+/// After a power failure of all replicas, a view may begin with a checkpoint that only some had retained. The next
+/// view, decided by others, may begin below it. Such a checkpoint is provisional, and clients get no reply from it,
+/// until it is stable at a quorum (docs/internals/durability.md, "After a power failure").
 /// </summary>
 internal sealed class ProvisionalCheckpoint(Quorums quorums, WaterMarks marks, ReplicaMode mode, WriteAheadLog wal,
     StateMachine machine, LogSync sync, ICheckpointRule rule)

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Saves a large transfer in steps, as partial states, so that its memory is bounded and a restart continues it. The
-/// first step gives up the previous state, so it waits until the others are known to hold a later one.
+/// first step destroys the previous state, so it waits until the others are known to hold a later one.
 /// </summary>
 internal sealed class TransferSaves(ReplicaCore core, PagedState pages, StateMachine machine, ICheckpointRule rule)
 {
@@ -13,11 +13,12 @@ internal sealed class TransferSaves(ReplicaCore core, PagedState pages, StateMac
     private const long MinStepPages = 1024;
 
     /// <summary>
-    /// A step is 1/n of what this process has fetched: larger ones are faster, but a crash loses two.
+    /// A step is this fraction (1/n) of what the process has fetched. Larger steps are faster, but a crash can lose two
+    /// of them.
     /// </summary>
     private const int StepPart = 24;
 
-    /// <summary>The host's failed saves that a clearing walk has answered.</summary>
+    /// <summary>How many of the host's failed saves <see cref="TakeClearingDue"/> has already seen.</summary>
     private int _failuresSeen;
 
     private IPartialSaves? Host => core.Host.PartialSaves;
@@ -87,7 +88,7 @@ internal sealed class TransferSaves(ReplicaCore core, PagedState pages, StateMac
         int count = BitOperations.PopCount(holders);
         if (core.Mode.BelievesAnyOne)
         {
-            // The operator says that no quorum is left, whatever one has held before.
+            // The operator says that no quorum is left, even if one held the target earlier.
             bool canBeginView = own == core.Marks.Low && !(core.Mode.IsBlank && own.Value == 0);
             return count >= core.Quorums.Quorum || !canBeginView;
         }

@@ -1,15 +1,17 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The batches above the stable checkpoint that the write-ahead log holds whole, so that a record may refer to them.
-/// It may omit some, but never names one that a replay would lack, however a rotation ends.
+/// The batches above the stable checkpoint that the write-ahead log holds in full, so that a record may refer to them.
+///
+/// Invariant: a replay finds every batch that is listed here, whether a rotation succeeds or fails. The list may omit
+/// some.
 /// </summary>
 internal sealed class LoggedBatches
 {
-    /// <summary>With the PRE-PREPARE of the last copy, or null if it was not kept.</summary>
+    /// <summary>Each batch with the PRE-PREPARE of its last logged copy, or null if that was not kept.</summary>
     private Dictionary<(SeqNum Seq, Digest Digest), byte[]?> _batches = [];
 
-    /// <summary>Those of the valid generation, while a new one gets its initial records.</summary>
+    /// <summary>The batches of the valid generation, while a new generation gets its initial records.</summary>
     private Dictionary<(SeqNum Seq, Digest Digest), byte[]?> _previous = [];
 
     public bool Contains(SeqNum seq, in Digest digest) => _batches.ContainsKey((seq, digest));

@@ -10,10 +10,12 @@ internal sealed class ReceiptEra(ReceiptKey key, WriteAheadLog wal)
 
     public bool HasBegun => _after is not null;
 
-    /// <summary>Whether no build of an earlier version can have answered for a batch.</summary>
+    /// <summary>
+    /// True if the batch was ordered under version 9 or later, so that no earlier build can have answered for it.
+    /// </summary>
     public bool Covers(SeqNum seq) => seq > _after;
 
-    /// <summary>The version in the state after a batch that has committed.</summary>
+    /// <summary>Call after a batch has committed, with the version that the state then has.</summary>
     public void NoteVersion(long version, SeqNum committed)
     {
         if (!HasBegun && key.IsInUse && version >= ProtocolFeatures.Receipts)

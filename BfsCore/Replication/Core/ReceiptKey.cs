@@ -6,7 +6,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Issues and checks receipts (docs/internals/durability.md, "Receipts"): MACs of this replica's own votes, under a key
-/// that only its disk has. A vote that a power failure has taken from the log can so be handed back, but not made up.
+/// that only its disk has. With a receipt, another replica can hand back a vote that a power failure cut from the log,
+/// but it cannot invent one.
 /// </summary>
 internal sealed class ReceiptKey(ClusterConfig config, IStableStore store, IEntropy entropy, SyncGate gate)
 {
@@ -15,7 +16,9 @@ internal sealed class ReceiptKey(ClusterConfig config, IStableStore store, IEntr
 
     private MacKey? _key;
 
-    /// <summary>BFT-PK proves what has prepared, and a crash-only cluster believes it.</summary>
+    /// <summary>
+    /// False in BFT-PK, where certificates prove what has prepared, and in crash-only clusters, where no replica lies.
+    /// </summary>
     public bool IsInUse { get; } = config.Tolerates == FaultModel.Byzantine && !config.Format.Signed;
 
     /// <summary>Loads the key, or makes the first one.</summary>
@@ -35,8 +38,8 @@ internal sealed class ReceiptKey(ClusterConfig config, IStableStore store, IEntr
     }
 
     /// <summary>
-    /// An intruder may have read the key. The old one stays on disk until all votes under it are there too, and no vote
-    /// under the new one leaves before that.
+    /// Replaces the key, because an intruder may have read it. The new key is saved only when the log, with all votes
+    /// under the old key, is synced. Votes under the new key are sent only after that.
     /// </summary>
     public void Replace()
     {
@@ -82,7 +85,7 @@ internal sealed class ReceiptKey(ClusterConfig config, IStableStore store, IEntr
     {
         store.SaveCounter(FirstHalf, key.First);
         store.SaveCounter(SecondHalf, key.Second);
-        // Counters alone are synced in the background.
+        // SaveCounter syncs only in the background. Saving the view forces a sync now.
         store.SaveView(store.LoadView());
     }
 }

@@ -17,7 +17,9 @@ internal static class Receipts
     public static void Set(Span<byte> receipts, ReplicaId replica, ulong receipt) =>
         BinaryPrimitives.WriteUInt64LittleEndian(receipts[(replica.Value * MessageHeader.TagBytes)..], receipt);
 
-    /// <summary>Takes the receipt from a vote's authenticator. In BFT-PK there is no room for any.</summary>
+    /// <summary>
+    /// Copies the voter's receipt from a vote's authenticator. Does nothing in BFT-PK, which has no receipts.
+    /// </summary>
     public static void Collect(Span<byte> receipts, ReplicaId voter, ReadOnlySpan<byte> authenticator)
     {
         if (!receipts.IsEmpty)

@@ -19,10 +19,12 @@ internal enum ColdRestart
 {
     None,
 
-    /// <summary>It is about to leave its view. Its earlier votes alone must not bind the next one.</summary>
+    /// <summary>The replica is about to leave its view. Its earlier votes alone must not bind the next view.</summary>
     LeavingView,
 
-    /// <summary>No quorum has been seen to commit a batch since, and all that its view decided.</summary>
+    /// <summary>
+    /// The replica has not yet seen a quorum commit a batch since the restart, and all batches that its view decided.
+    /// </summary>
     AwaitingCommit,
 }
 
@@ -36,13 +38,18 @@ internal sealed class ReplicaMode(Quorums quorums)
     public ColdRestart ColdRestart { get; private set; }
     public RecoveryPhase Recovery { get; private set; }
 
-    /// <summary>A non-voting replica resumes when a checkpoint here is stable; zero while that is unknown.</summary>
+    /// <summary>
+    /// A non-voting replica resumes voting when a checkpoint at or above this number is stable; zero while the number
+    /// is unknown.
+    /// </summary>
     public SeqNum NonVotingThrough { get; private set; }
 
     /// <summary>A checkpoint that the state rests on and that a later view may still discard; or zero.</summary>
     public SeqNum Provisional { get; private set; }
 
-    /// <summary>The write-ahead log is being replayed: its effects are in it already, and nothing is sent.</summary>
+    /// <summary>
+    /// The write-ahead log is being replayed, so the replayed steps are neither logged again nor sent.
+    /// </summary>
     public bool IsReplaying { get; private set; }
 
     /// <summary>An operator has vouched that no quorum is left (Replica.VoteAnyway).</summary>
@@ -58,15 +65,18 @@ internal sealed class ReplicaMode(Quorums quorums)
     public bool IsProvisional => Provisional.Value > 0;
 
     /// <summary>
-    /// What it tells those who ask. After a cold restart it stays true until a batch commits; otherwise replicas that
-    /// start last would hear that enough others vote without them.
+    /// What this replica reports to the others. After a cold restart it stays true until a batch commits. Otherwise the
+    /// replicas that start last would conclude that enough others vote without them.
     /// </summary>
     public bool MayHaveLostVotes => !IsVoting || IsAfterColdRestart;
 
-    /// <summary>It is forced to vote, and first learns what the others have.</summary>
+    /// <summary>An operator has forced the replica to vote, and it is first learning what the others have.</summary>
     public bool IsListening => IsForced && !IsVoting && !IsEstimating;
 
-    /// <summary>How many others must say alike what has committed. When forced, one may be all that is left.</summary>
+    /// <summary>
+    /// How many other replicas must agree on what has committed. After --vote one suffices, because no more may be
+    /// left.
+    /// </summary>
     public int Believable => BelievesAnyOne ? 1 : quorums.Weak;
 
     public bool BelievesAnyOne => IsListening || (IsForced && IsAfterColdRestart);

@@ -1,8 +1,9 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Keeps outgoing messages from overtaking the log records that they rest on. After <see cref="Close"/> it queues all
-/// messages, in order, until the log is on disk. Everything that one input has logged shares one sync.
+/// Keeps outgoing messages from overtaking the log records that they depend on. After <see cref="Close"/> it queues all
+/// messages, in order, until the log is on disk. Each such call is a closing, and closings are numbered. Everything
+/// that one input has logged shares one sync.
 /// </summary>
 internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog log)
 {
@@ -26,10 +27,12 @@ internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog 
     /// <summary>Names the latest closing, for <see cref="HasOpened"/>.</summary>
     public long LastClosing => _closed;
 
-    /// <summary>Whether the log is on disk as far as a closing has asked.</summary>
+    /// <summary>Whether the sync that a closing asked for has ended.</summary>
     public bool HasOpened(long closing) => closing <= _opened;
 
-    /// <summary>Later messages wait for all that is logged until the end of the present input.</summary>
+    /// <summary>
+    /// Holds back later messages until everything that is logged by the end of the current input is on disk.
+    /// </summary>
     public void Close()
     {
         if (config.Durability == Durability.Disk)
@@ -110,7 +113,7 @@ internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog 
         return _opened != before;
     }
 
-    // Methods of their own, because a method allocates its closure even on the path that does not use it.
+    // These are separate methods, because a method allocates its closure even on a path that does not use it.
     private void QueueForReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
         Queue(message, copy => network.SendToReplica(to, copy));
 

@@ -31,7 +31,8 @@ internal enum VoteRecordKind : byte
     OldBatch = 8,
 
     /// <summary>
-    /// Votes up to this number may be lost (zero: the bound is not known yet); no voting until it is stable.
+    /// Votes up to this number may be lost (zero: the bound is not known yet). The replica does not vote until a
+    /// checkpoint at or above it is stable.
     /// </summary>
     NonVoting = 9,
 

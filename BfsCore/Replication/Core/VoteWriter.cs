@@ -56,7 +56,10 @@ internal sealed class VoteWriter(IVoteLog log)
         log.Append();
     }
 
-    /// <summary>As <see cref="Batch(VoteRecordKind, View, OldBatch)"/>, for one that the generation holds.</summary>
+    /// <summary>
+    /// Like <see cref="Batch(VoteRecordKind, View, OldBatch)"/>, but only refers to a batch that this generation
+    /// already holds.
+    /// </summary>
     public void Reference(VoteRecordKind kind, SeqNum seq, View view, in Digest digest)
     {
         VoteRecord.WriteReference(log.Reserve(VoteRecord.HeaderBytes), kind, seq, view, digest);

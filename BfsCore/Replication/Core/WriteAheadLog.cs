@@ -25,7 +25,7 @@ internal sealed class WriteAheadLog(IVoteLog log, ViewState view, WaterMarks mar
     {
         if (kind == VoteRecordKind.Stable)
         {
-            // A replay discards them at this record.
+            // A replay discards the batches through this checkpoint here, so later records must not refer to them.
             Logged.DiscardThrough(seq);
         }
         if (!mode.IsReplaying)
@@ -60,13 +60,13 @@ internal sealed class WriteAheadLog(IVoteLog log, ViewState view, WaterMarks mar
         Logged.Add(batch.Seq, batch.Digest, batch.PrePrepare);
     }
 
-    /// <summary>The messages with which the current view was left for or entered.</summary>
+    /// <summary>Logs the messages with which this replica left for the current view, or entered it.</summary>
     public void Messages(VoteRecordKind kind, IReadOnlyList<byte[]> messages) =>
         _writer.Messages(kind, marks.Stable, view.Current, messages);
 
     public void Member(MemberChange change) => Mark(VoteRecordKind.Member, default, change.Digest, change.Bytes.Span);
 
-    /// <summary>That the replica is non-voting, and through which number.</summary>
+    /// <summary>Logs that the replica is non-voting, and through which number.</summary>
     public void NonVoting()
     {
         if (mode.IsBlank)

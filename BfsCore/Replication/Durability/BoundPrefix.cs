@@ -1,16 +1,16 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// How far this replica's log would bind a new view, by P, by its durability mark or by a stable checkpoint. A batch
-/// that was only learned is on the disk too, but a view may begin without it (docs/internals/durability.md, "What is on
-/// the disks").
+/// Tracks through which batch this replica's synced log binds a new view, that is, forces it to keep the batches. P,
+/// the durability mark and a stable checkpoint bind. A batch that has committed without preparing here is on the disk
+/// too, but a view may begin without it (docs/internals/durability.md, "What is on the disks").
 /// </summary>
 internal sealed class BoundPrefix(ViewState view, WaterMarks marks)
 {
     /// <summary>The last batch that has committed here without having prepared here.</summary>
     private SeqNum _lastLearned;
 
-    /// <summary>The same for the current view.</summary>
+    /// <summary>The last batch that has committed here without having prepared here in the current view.</summary>
     private SeqNum _lastUnprepared;
 
     /// <summary>What will hold when the sync in flight ends.</summary>
@@ -19,7 +19,7 @@ internal sealed class BoundPrefix(ViewState view, WaterMarks marks)
     /// <summary>The synced log binds all batches through this number.</summary>
     public SeqNum Through { get; private set; }
 
-    /// <summary>The last sync has bound all of its batches, with the rank of the current view.</summary>
+    /// <summary>True if the last sync binds all its batches as batches of the current view.</summary>
     public bool IsOfView { get; private set; }
 
     /// <summary>A sync would bind more, because a checkpoint has become stable since.</summary>
@@ -34,7 +34,7 @@ internal sealed class BoundPrefix(ViewState view, WaterMarks marks)
     public void LeaveView() => (IsOfView, _syncing.IsOfView) = (false, false);
 
     /// <param name="marked">The durability mark in the log.</param>
-    /// <param name="markedInView">The same if it is of the current view.</param>
+    /// <param name="markedInView">The same mark if it is of the current view; otherwise zero.</param>
     public void BeginSync(SeqNum committed, SeqNum marked, SeqNum markedInView)
     {
         SeqNum covered = SeqNum.Max(marks.Low, marked);

@@ -2,16 +2,19 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Tells the others how many more bytes of paced requests this one can take, while they flow.</summary>
+/// <summary>Sends CREDIT while paced requests flow: how many more bytes of them this replica can take.</summary>
 internal sealed class CreditSender(ReplicaCore core, StateMachine machine, PacedTraffic traffic, Credits credits,
     Writeback writeback)
 {
-    /// <summary>Ordered and not executed here. With the overdraft, less than what a client queues for a peer.</summary>
+    /// <summary>
+    /// The most credit, which bounds what is ordered but not yet executed here. Together with the overdraft, it is less
+    /// than a client's send queue for one peer.
+    /// </summary>
     private const int UnexecutedUnits = 8;
 
     private const long RepeatMicros = 100_000;
 
-    // The last CREDIT; what was executed is in the terms of the running total.
+    // The last CREDIT sent. Executed is a position in the running total of paced bytes.
     private long _serial;
     private (long Executed, long Bytes) _sent;
     private long _repeatMicros;
@@ -20,7 +23,10 @@ internal sealed class CreditSender(ReplicaCore core, StateMachine machine, Paced
 
     private long Unit => core.Host.CreditUnitBytes;
 
-    /// <summary>A replica that fetches its state knows neither the version nor the load, but hears others.</summary>
+    /// <summary>
+    /// A replica that is fetching its state knows neither the version nor the load, so it sends CREDIT while it hears
+    /// that others do.
+    /// </summary>
     private bool IsDue => machine.IsWhole
         ? core.NowMicros < credits.ExecutedMicros + Credits.ExpiryMicros && credits.AreInForce
         : machine.IsBeingReplaced && core.NowMicros < credits.HeardUntilMicros;

@@ -1,11 +1,14 @@
 namespace BfsCore.Replication;
 
-/// <summary>Counts the other replicas' ON-DISK reports, each once its history is known to be this replica's.</summary>
+/// <summary>
+/// Counts the other replicas' ON-DISK reports. A report that is ahead of this replica waits until its history digest
+/// can be compared, and is discarded if the digests differ.
+/// </summary>
 internal sealed class DiskClaims(int n, StateMachine machine, HistoryDigests histories, DiskProgress disk)
 {
     /// <summary>
-    /// Per replica, the first and the last report about batches that have not committed here. The last alone might
-    /// always be ahead.
+    /// Per replica, the first and the last report about batches that have not committed here. If only the last were
+    /// kept, it might always be ahead, and none would ever count.
     /// </summary>
     private readonly (Report? First, Report? Last)[] _ahead = new (Report?, Report?)[n];
 
@@ -42,7 +45,7 @@ internal sealed class DiskClaims(int n, StateMachine machine, HistoryDigests his
 
     public void Clear() => Array.Clear(_ahead);
 
-    /// <returns>False if it is too early to tell.</returns>
+    /// <returns>False if this replica cannot compare the report's history yet.</returns>
     private bool TryCheck(ReplicaId replica, in Report report)
     {
         if (!report.History.IsZero && (report.Seq > machine.LastCommitted || !machine.IsWhole))

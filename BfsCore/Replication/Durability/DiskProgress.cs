@@ -17,15 +17,16 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     /// <summary>The log sync in flight, and what will be on disk when it completes.</summary>
     private (long Number, SeqNum Committed, SeqNum Marked, bool HasView)? _sync;
 
-    /// <summary>The first and last awaited numbers that no sync covers.</summary>
+    /// <summary>The first and the last number that somebody waits for and that no sync covers yet.</summary>
     private (SeqNum First, SeqNum Last) _wanted;
 
     /// <summary>All batches committed through this number are on this replica's disk.</summary>
     public SeqNum Own { get; private set; }
 
     /// <summary>
-    /// How much of that counts towards durability. Without marks, this disk may be the only one that the next view
-    /// hears of: it must have the view too, and its replica must take part.
+    /// How much of <see cref="Own"/> counts towards durability. In a cluster without durability marks, this disk may be
+    /// the only one that the next view hears of. So it counts only if it records the current view and the replica is
+    /// voting.
     /// </summary>
     public SeqNum Vouched => _quorums.NeedsMark || (HasView && mode.IsVoting) ? Own : default;
 
@@ -52,7 +53,9 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     /// <summary>Batches found in the log at startup have turned out to be committed.</summary>
     public void Confirm(SeqNum committed) => Own = _claims[self.Value] = SeqNum.Max(Own, committed);
 
-    /// <summary>Rolls back: the batches committed above this number differ from the other replicas'.</summary>
+    /// <summary>
+    /// Lowers this replica's progress, because its committed batches above this number differ from the others'.
+    /// </summary>
     public void RollBack(SeqNum committed)
     {
         Own = _claims[self.Value] = SeqNum.Min(Own, committed);
@@ -153,7 +156,8 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     private void UpdateDurable()
     {
         _claims[self.Value] = Vouched;
-        // An ON-DISK may be for batches that were only learned: where P is unproven, even those of all need a mark.
+        // An ON-DISK may cover batches that its sender does not have in P. So in a Byzantine cluster with MACs, even
+        // the reports of all replicas do not replace the mark.
         SeqNum all = _quorums.NeedsMark && !config.Format.Signed ? default : Nth(_quorums.SufficientDisks);
         Durable = SeqNum.Max(Durable, _syncsToDisk ? SeqNum.Min(Own, SeqNum.Max(all, Marked)) : Own);
     }

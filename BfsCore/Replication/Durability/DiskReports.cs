@@ -2,25 +2,29 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Sends ON-DISK: how far this replica's disk is, when somebody waits for that.</summary>
+/// <summary>
+/// Sends ON-DISK, which says through which batch this replica has synced, when somebody waits for that.
+/// </summary>
 internal sealed class DiskReports(ReplicaCore core, HistoryDigests histories, DiskProgress disk)
 {
     private SeqNum _reported;
 
-    /// <summary>Another replica waits until this much is on disks.</summary>
+    /// <summary>The highest number that another replica waits to see on the disks.</summary>
     private SeqNum _requested;
 
     /// <summary>
-    /// ON-DISK counts only within a view, and its receiver counts on that view being on this disk, with the
-    /// checkpoint that it began from.
+    /// An ON-DISK counts only within its view. The receiver relies on this disk having that view, and the checkpoint at
+    /// which the view began.
     /// </summary>
     private bool MayReport => core.View.IsActive && core.Mode.IsVoting && disk.HasView
         && (disk.Own >= core.View.Start || !core.ReceiptEra.HasBegun);
 
-    /// <summary>Another replica waits for disks, which this one may have no reason to.</summary>
+    /// <summary>Syncs for another replica that waits for the disks, even if nothing waits here.</summary>
     public void NoteRequested(SeqNum seq) => disk.Want(_requested = SeqNum.Max(_requested, seq));
 
-    /// <param name="everything">Also what nobody has requested, which requests as much of the others.</param>
+    /// <param name="everything">
+    /// Also report batches that nobody has asked about. That in turn asks the others to sync and report them.
+    /// </param>
     public void Send(bool everything)
     {
         SeqNum through = everything ? disk.Own : SeqNum.Min(disk.Own, _requested);

@@ -1,9 +1,10 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The log record which says that a quorum has all batches through a number on disk. After a power failure of all
-/// replicas, with one missing, only this record can tell (docs/internals/durability.md, "What is on the disks"). It
-/// costs a second sync, so the last replicas are first given a moment to make it unnecessary.
+/// The log record which says that a quorum has all batches through a number on disk. If all replicas lose power and one
+/// stays down, only this record shows that those batches must be kept
+/// (docs/internals/durability.md, "What is on the disks"). It costs a second sync, so it is first delayed briefly: if
+/// the last replicas answer, the fast path makes it unnecessary.
 /// </summary>
 internal sealed class DurabilityMark(Quorums quorums, ReplicaClock clock, ViewState views, WriteAheadLog wal,
     StateMachine machine, DiskProgress disk)
@@ -19,12 +20,15 @@ internal sealed class DurabilityMark(Quorums quorums, ReplicaClock clock, ViewSt
 
     public SeqNum Seq { get; private set; }
 
-    /// <summary>The view in which the quorum reported it: each of them remembers that view, or a later one.</summary>
+    /// <summary>
+    /// The view in which the quorum reported the mark. Each of those replicas has that view, or a later one, on disk.
+    /// </summary>
     public View View { get; private set; }
 
     /// <summary>
-    /// The mark, if it is of the current view. An earlier one binds new views, but makes no batch durable: since then,
-    /// a faulty primary may have had another batch pre-prepared in its place.
+    /// The mark if it is of the current view; otherwise zero. A mark of an earlier view still binds new views, but
+    /// makes no batch durable: since then, a faulty primary may have had another batch pre-prepared under the same
+    /// number.
     /// </summary>
     public SeqNum InCurrentView => views.Accepts(View) ? Seq : default;
 
@@ -42,7 +46,7 @@ internal sealed class DurabilityMark(Quorums quorums, ReplicaClock clock, ViewSt
         {
             return;
         }
-        // Only for batches that are known here can it be told later whether a new view has kept them.
+        // Mark only batches that have committed here. For others, we could not tell later whether a new view kept them.
         SeqNum quorum = SeqNum.Min(disk.Quorum, machine.LastCommitted);
         SeqNum next = awaited ?? quorum.Next;
         if (next != _awaited)
@@ -65,7 +69,9 @@ internal sealed class DurabilityMark(Quorums quorums, ReplicaClock clock, ViewSt
         Log();
     }
 
-    /// <summary>The batches above a number are not those that the disks were known to have.</summary>
+    /// <summary>
+    /// Lowers the mark, because the batches above this number are no longer those that the disks reported.
+    /// </summary>
     public void LowerTo(SeqNum seq)
     {
         disk.ResetDurableAbove(seq);

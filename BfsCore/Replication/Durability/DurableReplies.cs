@@ -3,14 +3,18 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Delays the reply to a durable request until its batch is on disk. A first reply says that this disk binds it,
-/// and a client that has that from all replicas is done. A second one leaves when the batch is quorum-durable.
+/// Delays the reply to a durable request until its batch is on disk. The first reply says that this replica's synced
+/// log binds the batch; a client that has it from all replicas is done. The second reply is sent when the batch is
+/// quorum-durable.
 /// </summary>
 internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, ReceiptKey receiptKey, Voter voter,
     StateMachine machine, LeaseTable leases, ReplySender replies, DiskProgress disk, BoundPrefix bound,
     DurabilityMark mark, DiskReports reports, NextRequests nextRequests)
 {
-    /// <summary>Stand for the last member change, checkpoint and registration among the slots that wait.</summary>
+    /// <summary>
+    /// Keys in <see cref="_waiting"/> that are no client's slot: for the last member change, checkpoint and
+    /// registration.
+    /// </summary>
     private const int MemberChangePlace = -1, CheckpointPlace = -2, RegistrationPlace = -3;
 
     /// <summary>Per waiting slot: the number that must be on disks, and when the first reply left, or 0.</summary>
@@ -22,21 +26,25 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
     /// </summary>
     private readonly Dictionary<int, (ulong Session, ulong Timestamp, bool Durable)> _answering = [];
 
-    /// <summary>When the other replicas are asked for their disks, unless clients are done by then.</summary>
+    /// <summary>When to ask the other replicas for ON-DISK reports, unless the clients are done by then.</summary>
     private long _reportDeadlineMicros = long.MaxValue;
 
     public long DeadlineMicros => Math.Min(_reportDeadlineMicros, mark.DeadlineMicros);
 
     private SeqNum? LowestAwaited => _waiting.Count > 0 ? _waiting.Values.Min(w => w.Seq) : null;
 
-    /// <summary>Whether the reply to an executed request must wait; then it is sent from here.</summary>
+    /// <summary>
+    /// Whether the reply to an executed request must wait for the disks. If so, this class sends it later.
+    /// </summary>
     public bool MustWait(in Request request, int place)
     {
         _answering[place] = (request.Session, request.Timestamp, request.Durable);
         return MustWait(place, request.Durable);
     }
 
-    /// <summary>A reply has waited for leases. What was durable then need not be in the current view.</summary>
+    /// <summary>
+    /// Sends a reply that has waited for leases. Checks durability again, because the view may have changed meanwhile.
+    /// </summary>
     public void ReplyAfterLeases(int place)
     {
         if (MustWait(place, _answering.GetValueOrDefault(place).Durable))
@@ -49,14 +57,14 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
         }
     }
 
-    /// <summary>Makes a member change durable, for which no client retransmits.</summary>
+    /// <summary>Makes a member change durable, although no client's request waits for it.</summary>
     public void AwaitMemberChange(SeqNum seq) => Await(MemberChangePlace, seq);
 
     public void AwaitRegistration(SeqNum seq) => Await(RegistrationPlace, seq);
 
     public void AwaitCheckpoint(SeqNum seq) => Await(CheckpointPlace, seq);
 
-    /// <summary>Sends the replies that the disks allow by now.</summary>
+    /// <summary>Sends the delayed replies whose batches are now on disk.</summary>
     public void SendReady()
     {
         if (_waiting.Count == 0)
@@ -87,12 +95,11 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
         mark.Advance(LowestAwaited);
     }
 
-    /// <summary>Reports this disk to the other replicas.</summary>
-    /// <param name="urgent">Clients cannot expect first replies from all, so the others are asked to report
-    /// too.</param>
+    /// <summary>Sends this replica's ON-DISK, if there is news.</summary>
+    /// <param name="urgent">The fast path is unlikely to complete, so ask the other replicas to report too.</param>
     public void Report(bool urgent) => reports.Send(everything: urgent && _waiting.Count > 0);
 
-    /// <summary>A new view may have begun with less than the disks had: all waiting starts again.</summary>
+    /// <summary>Restarts all waits, because a new view may have begun with fewer batches than the disks had.</summary>
     public void EnterView()
     {
         foreach ((int place, (SeqNum seq, _)) in _waiting.ToArray())
@@ -110,7 +117,10 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
         }
     }
 
-    /// <summary>A fetched state may have executed the requests in other batches; clients retransmit them.</summary>
+    /// <summary>
+    /// Call after a state transfer: the fetched state may have executed these requests in other batches. Their clients
+    /// retransmit them.
+    /// </summary>
     public void ForgetRequests() => _answering.Clear();
 
     public void Tick()
@@ -141,7 +151,7 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
 
     private void Await(int place, SeqNum seq)
     {
-        // A mark of this view replaces that of an earlier one, so it must reach as far.
+        // The new mark replaces that of an earlier view, so it must reach at least as far.
         seq = SeqNum.Max(seq, mark.Seq);
         if (_waiting.TryGetValue(place, out (SeqNum Seq, long) waiting) && waiting.Seq == seq)
         {
@@ -149,11 +159,11 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
         }
         _waiting[place] = (seq, 0);
         disk.Want(seq);
-        // The sync waits for the batch to commit.
+        // Send delayed COMMITs now, because the sync waits for the batch to commit.
         voter.FlushCommits();
         if (place is MemberChangePlace or CheckpointPlace or RegistrationPlace)
         {
-            // This disk may have it already.
+            // The batch may be on this disk already.
             SendReady();
         }
     }
@@ -172,7 +182,10 @@ internal sealed class DurableReplies(ClusterConfig config, ReplicaClock clock, R
         }
     }
 
-    /// <summary>A client that has not moved on after its first reply may lack that of another replica.</summary>
+    /// <summary>
+    /// Starts the quorum path if a client has sent no new request since our first reply: it may still lack another
+    /// replica's.
+    /// </summary>
     private void ReportIfClientsWait()
     {
         _reportDeadlineMicros = long.MaxValue;

@@ -3,8 +3,8 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Names the history that an ON-DISK is about. After a power failure, a faulty primary can begin one view with
-/// different histories at different replicas, and a mark must not rest on disks that have another.
+/// Computes the history digest of an ON-DISK. After a power failure, a faulty primary can begin one view with different
+/// histories at different replicas. A durability mark must count only the disks that have this replica's history.
 /// </summary>
 internal sealed class HistoryDigests(ClusterConfig config, WaterMarks marks, ReceiptKey receiptKey, PagedState pages,
     StateMachine machine)

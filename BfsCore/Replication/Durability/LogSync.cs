@@ -16,15 +16,18 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     /// <summary>The last checkpoint that <see cref="TryTakeCheckpoint"/> has given out.</summary>
     public SeqNum Announced { get; private set; }
 
-    /// <summary>The state was fetched, and the log does not lead to it: a sync is of no use before its image.</summary>
+    /// <summary>
+    /// True while a fetched state is not saved. Replaying the log cannot reproduce it, so syncing the log is useless
+    /// until then.
+    /// </summary>
     public bool ImageNeeded => _fetched.Value > 0;
 
     /// <summary>All that committed through this number is on this replica's disk.</summary>
     public SeqNum Own => disk.Own;
 
     /// <summary>
-    /// The last checkpoint that may be announced. No view must begin before one that becomes stable, so f+1 correct
-    /// replicas must bind it.
+    /// The last checkpoint that may be announced. A view must never begin below a stable checkpoint, so the logs of f+1
+    /// correct replicas must bind a checkpoint before it becomes stable.
     /// </summary>
     public SeqNum Announceable => AnnouncesOnlyBound ? SeqNum.Min(bound.Through, Own) : Own;
 
@@ -37,7 +40,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
         bound.Start(mark.Seq);
     }
 
-    /// <summary>Has a checkpoint on this disk bound by a durability mark.</summary>
+    /// <summary>Asks for a durability mark that covers a checkpoint, so that the log binds it.</summary>
     public void Bind(SeqNum checkpoint) => replies.AwaitCheckpoint(checkpoint);
 
     public void NoteFetched(SeqNum checkpoint) => _fetched = checkpoint;
@@ -84,7 +87,10 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
         return true;
     }
 
-    /// <summary>The next checkpoint that the log on disk leads to. After a rollback they come again.</summary>
+    /// <summary>
+    /// Returns the next checkpoint whose batches are all in the synced log. After a rollback, checkpoints are returned
+    /// again.
+    /// </summary>
     public bool TryTakeCheckpoint(out SeqNum seq)
     {
         seq = core.Marks.CheckpointAfter(SeqNum.Min(Announced, machine.LastCommitted));
@@ -146,7 +152,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
         replies.EnterView();
     }
 
-    /// <summary>What the log held at the start has turned out to be committed.</summary>
+    /// <summary>The batches that were retained from the log at startup have turned out to be committed.</summary>
     public void ConfirmRetained() => disk.Confirm(machine.LastCommitted);
 
     /// <summary>This replica's history ends at a number: what its disk holds beyond that is void.</summary>

@@ -2,7 +2,7 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Tells that a client has its result: it has sent the next request of that slot.</summary>
+/// <summary>Detects that a client has its result: it has sent the next request in the same slot.</summary>
 internal sealed class NextRequests(ReplicaCore core, StateMachine machine, PendingRequests pending)
 {
     public bool HasArrived(int place)
@@ -16,7 +16,10 @@ internal sealed class NextRequests(ReplicaCore core, StateMachine machine, Pendi
             || IsProposed(client, slot);
     }
 
-    /// <summary>A backup learns of a small request from its batch, into which a faulty primary may put any.</summary>
+    /// <summary>
+    /// A backup first sees a small request in a batch. A faulty primary can put any request there, so it must be
+    /// authentic.
+    /// </summary>
     private bool IsProposed(int client, int slot)
     {
         if (core.EntryInView(machine.LastExecuted.Next) is not { HasPrePrepare: true } entry)

@@ -1,7 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Has the data of paced requests written to the disk as it comes, so that neither a durable request nor a checkpoint
+/// Writes the data of paced requests to the disk as it arrives, so that neither a durable request nor a checkpoint
 /// finds much to flush. One step is being written while the next accumulates.
 /// </summary>
 internal sealed class Writeback(ClusterConfig config, ReplicaClock clock, HostCallbacks host, StateMachine machine,
@@ -12,7 +12,7 @@ internal sealed class Writeback(ClusterConfig config, ReplicaClock clock, HostCa
     private const int MinStepUnits = 4;
     private const int MaxStepUnits = 16;
 
-    /// <summary>The step in flight; <c>Through</c> is in the terms of <see cref="PacedTraffic.Total"/>.</summary>
+    /// <summary>The step in flight. <c>Through</c> is a position in <see cref="PacedTraffic.Total"/>.</summary>
     private (long Number, long Through, long Bytes, long SinceMicros)? _step;
 
     private long _stepUnits = 2 * MinStepUnits;

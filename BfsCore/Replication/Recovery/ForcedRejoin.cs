@@ -9,7 +9,9 @@ internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMa
 {
     private const long QuietMicros = 2_000_000;
 
-    /// <summary>For a blank replica that has not heard from all: the one with the data may be starting.</summary>
+    /// <summary>
+    /// The wait of a blank replica that has not heard from all others: the one with the data may still be starting.
+    /// </summary>
     private const long QuietWithAbsentMicros = 60_000_000;
 
     private (SeqNum Committed, long Micros) _lastProgress;
@@ -18,13 +20,14 @@ internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMa
     private ulong _ahead;
 
     /// <summary>
-    /// The latest view that another replica is in. A single survivor could not make blank replicas follow it there.
+    /// The latest view that another replica is in. This replica goes there by itself, because a single survivor could
+    /// not make blank replicas follow.
     /// </summary>
     public View LatestView { get; private set; }
 
     public void Start()
     {
-        // What it has retained may be all that is left.
+        // The retained batches may be the last copy.
         catchUp.ExecuteLogged(retained, retained.Last);
         _lastProgress = (machine.LastCommitted, clock.Micros);
         rollCall.Start(clock.Micros);
@@ -37,7 +40,7 @@ internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMa
             ulong bit = 1UL << replica.Value;
             rollCall.NoteStatus(replica);
             _ahead = committed > machine.LastCommitted ? _ahead | bit : _ahead & ~bit;
-            // A liar must not use up the numbers of views.
+            // A faulty replica must not exhaust the view numbers.
             if (view > LatestView && view.Value <= Limits.MaxNumber / 2)
             {
                 LatestView = view;
@@ -45,7 +48,10 @@ internal sealed class ForcedRejoin(ReplicaClock clock, ReplicaMode mode, StateMa
         }
     }
 
-    /// <returns>Whether it has listened enough. A blank replica would outvote one that is ahead, so it waits.</returns>
+    /// <returns>
+    /// Whether the replica has listened long enough. A blank replica waits while another is ahead, because it could
+    /// outvote that one.
+    /// </returns>
     public bool Tick()
     {
         bool blank = mode.IsBlank;

@@ -3,8 +3,9 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Takes back votes that a power failure has cut from the log, from the replicas that count on them
-/// (docs/internals/durability.md, "Receipts"). They join Q, so the next VIEW-CHANGE backs what has prepared elsewhere.
+/// Restores votes that a power failure cut from this replica's log, when other replicas hand them back
+/// (docs/internals/durability.md, "Receipts"). The votes join Q, so the next VIEW-CHANGE supports what has prepared
+/// elsewhere.
 /// </summary>
 internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, BatchReader batches,
     StatusSchedule schedule, BatchExecutor executor, ViewChangeStore store)
@@ -23,7 +24,7 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
         {
             return;
         }
-        // After --vote a single replica is believed, whatever its P rests on: the key may have gone with the disk.
+        // After --vote, believe a single replica without a valid receipt: our receipt key may be lost with the disk.
         bool isBelieved = core.Mode.BelievesAnyOne;
         var vote = new ViewChangeEntry(returned.Seq, returned.Digest, returned.View)
         {
@@ -64,8 +65,9 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
         && (core.ReceiptEra.Covers(vote.Seq) || !executor.TryFindOwn(vote.Seq, out Digest own) || own == vote.Digest);
 
     /// <summary>
-    /// The vote was inside the water marks, so the log has lost a stable checkpoint too. If a view was entered since,
-    /// the vote may be of a discarded history, and the present one has to show that it has got as far.
+    /// Raises the low water mark for a vote above the high one. The vote was within the water marks when it was cast,
+    /// so the log has lost a stable checkpoint too. If a view was entered since, the vote may belong to a discarded
+    /// history, so a quorum must show that the present history has reached that checkpoint.
     /// </summary>
     private bool TryRestoreLowMark(in ViewChangeEntry vote)
     {
@@ -79,7 +81,7 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
         return true;
     }
 
-    /// <summary>Whether 2f+1 VIEW-CHANGEs name the same checkpoint there or later.</summary>
+    /// <summary>Whether 2f+1 VIEW-CHANGEs name one and the same checkpoint at or above this number.</summary>
     private bool QuorumHasReached(SeqNum checkpoint) => Enumerable.Range(0, core.N)
         .Where(replica => store[replica].IsFor(core.View.Current))
         .SelectMany(replica => store[replica].Facts!.Checkpoints.Select(c => (c.Seq, c.Digest)).Distinct())
@@ -94,7 +96,7 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
         }
         sets.AddPrePrepared(vote);
         core.Counters.VotesRestored++;
-        // Each status message brings as many more as the sender's budget allows.
+        // Send a status soon: each one makes the sender return as many further votes as its budget allows.
         schedule.Reset();
     }
 }

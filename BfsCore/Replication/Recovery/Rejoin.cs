@@ -11,12 +11,12 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
     /// <summary>The cluster starts for the first time, and this replica is about to vote.</summary>
     private bool _isFounding;
 
-    /// <summary>A batch has prepared here, as far as it remembers.</summary>
+    /// <summary>True if a batch has prepared here, as far as this replica remembers.</summary>
     public bool HasHistory => queries.OwnProgress().Prepared > core.Config.FirstCheckpoint;
 
     /// <summary>
-    /// Until a replica has executed a replacement, it may count votes of the predecessor. None of those is above this
-    /// number, and the successor votes for none below.
+    /// The bound for a replica that has replaced another. Until the others have executed the replacement, they may
+    /// count the predecessor's votes. None of those is above this number, and the successor votes only above it.
     /// </summary>
     private SeqNum ReplacedThrough =>
         machine.Replies.Members is { Number: > 0 } state ? core.Marks.RecoveryPoint(new SeqNum(state.Seq)) : default;
@@ -100,7 +100,9 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
     private bool IsQuorumLost(StableEstimate others) =>
         IsColdRestart(others) || (others.NoneHasHistory && !(HasHistory && others.AnyIsBlank));
 
-    /// <summary>Even without any history left, they may have voted in this view.</summary>
+    /// <summary>
+    /// Replicas with disks restart cold even if no history is left, because they may have voted in this view.
+    /// </summary>
     private bool IsColdRestart(StableEstimate others) => !core.Mode.IsBlank && rule.IsColdRestart(others);
 
     private void OnQuorumLost(StableEstimate others)
@@ -131,7 +133,9 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
         }
     }
 
-    /// <summary>In another view: in this one a batch may have prepared that even its primary has lost.</summary>
+    /// <summary>
+    /// Resumes voting in a new view. In the current one, a batch may have prepared that even its primary has lost.
+    /// </summary>
     private void RestartCold()
     {
         core.Mode.Enter(ColdRestart.LeavingView);
@@ -150,8 +154,9 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
     }
 
     /// <summary>
-    /// A liar that names a far checkpoint can keep the answers from ever giving a bound. Then a recovery request gives
-    /// one: it was made after this start, so all earlier votes are at most L above the checkpoint before it.
+    /// A faulty replica that names a far checkpoint can keep the answers from ever giving a bound. A recovery request
+    /// then gives one: it was made after this start, so all earlier votes are at most L above the last checkpoint
+    /// before it.
     /// </summary>
     private void FindBoundByRequest()
     {
@@ -192,7 +197,8 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
             core.Marks.Stable);
         if (wasBlank)
         {
-            // After a power failure it may be needed for a cold restart.
+            // Sync the record: after a power failure, a replica that is still blank on disk could not join a cold
+            // restart.
             core.Ports.Log.RequestSync();
         }
         durable.Report(urgent: true);

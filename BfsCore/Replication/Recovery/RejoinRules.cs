@@ -14,7 +14,7 @@ internal interface IRejoinRule
     /// <summary>Whether a replica that has its disk resumes voting, although it may have lost votes.</summary>
     bool IsColdRestart(StableEstimate others);
 
-    /// <summary>c_M: no checkpoint above it was stable here.</summary>
+    /// <summary>Finds c_M: no checkpoint above it was stable here.</summary>
     bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint);
 
     /// <summary>A non-voting replica is about to log through which number it must not vote.</summary>
@@ -23,26 +23,30 @@ internal interface IRejoinRule
     /// <summary>Whether a batch that a VIEW-CHANGE names keeps blank replicas from starting the cluster.</summary>
     bool ReportedVotesAreHistory { get; }
 
-    /// <summary>No quorum is left: whether this replica takes that for the first start of its cluster.</summary>
+    /// <summary>Called when no quorum is left: whether this is the cluster's first start.</summary>
     bool IsFirstStart(StableEstimate others, bool hasHistory);
 
     /// <summary>Whether the others' answers let it vote in a first start. If not, they are asked again.</summary>
     bool TryAgreeOnFirstView(StableEstimate others);
 
-    /// <summary>Prepares to vote there; called again at each tick until it returns true.</summary>
+    /// <summary>Prepares to vote in the first view. Called again at each tick until it returns true.</summary>
     bool TryBeginFirstView();
 }
 
 /// <summary>
 /// The estimation of §4.3.2. A replica that has its disk restarts cold if 2f others have lost votes too, or if the
-/// others do not get on without it. It needs nobody's word for that: at worst it counts among the f, as it did before.
+/// others make no progress without it. It needs no proof of that: at worst it uses up one of the f tolerated failures,
+/// as it did while it was non-voting.
 /// </summary>
 internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRejoinRule
 {
     /// <summary>How long replicas that remember their votes are waited for.</summary>
     private const long GraceMicros = 4_000_000;
 
-    /// <summary>The same if a quorum says that it votes: it may be idle, and helps only every few seconds.</summary>
+    /// <summary>
+    /// The longer wait if a quorum says that it votes. That quorum may be idle, and then helps this replica catch up
+    /// only every few seconds.
+    /// </summary>
     private const long GraceWithQuorumMicros = StableQueries.HelpIntervalMicros + GraceMicros;
 
     private (SeqNum Stable, long Work) _progress;
@@ -100,10 +104,12 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRej
 /// </summary>
 internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
 {
-    /// <summary>For how many rounds, 5 s, replicas that may remember more are waited for.</summary>
+    /// <summary>How many rounds (5 s in all) to wait for replicas that may remember more.</summary>
     private const int GraceRounds = 20;
 
-    /// <summary>The rounds in which a cold restart was possible, since a quorum last remembered.</summary>
+    /// <summary>
+    /// The rounds in which a cold restart was possible, since a quorum last reported that it remembers its votes.
+    /// </summary>
     private int _rounds;
 
     private bool _couldRestart;
@@ -114,7 +120,10 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
 
     public long MaxRoundMicros => 250_000;
 
-    /// <summary>They are only accepted. A primary that ran alone has some, and no client knows of them.</summary>
+    /// <summary>
+    /// Such batches were only accepted, not committed. A primary that ran alone has some, and no client has their
+    /// results.
+    /// </summary>
     public bool ReportedVotesAreHistory => false;
 
     public void BeginRound() => (_rounds, _couldRestart) = (_rounds + (_couldRestart ? 1 : 0), false);
@@ -130,7 +139,9 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
         return _couldRestart && (others.Forgetful >= core.Quorums.Missing || _rounds >= GraceRounds);
     }
 
-    /// <summary>A quorum has announced each stable checkpoint, and one of its replicas has answered.</summary>
+    /// <summary>
+    /// Every stable checkpoint was announced by a quorum, and at least one replica of that quorum has answered.
+    /// </summary>
     public bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint)
     {
         checkpoint = others.HighestCheckpoint;
@@ -139,9 +150,9 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
     }
 
     /// <summary>
-    /// A blank replica has also forgotten the view that it left for, and its VIEW-CHANGE may still be in flight. If it
-    /// voted in an earlier view, that message would lose those votes (Michael and others, 2017). It can have been one
-    /// view ahead of a quorum, so it goes there, and the others follow.
+    /// A blank replica has also forgotten which view it left for, and its VIEW-CHANGE may still be in flight. If it now
+    /// voted in an earlier view, that message would omit those votes (Michael and others, 2017). It can have been one
+    /// view ahead of a quorum, so it goes to that view, and the others follow.
     /// </summary>
     public void OnBoundFound(StableEstimate others)
     {
@@ -164,7 +175,9 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
         return others.AllHaveReached(_firstView.Value);
     }
 
-    /// <summary>Its disk must say first that it has voted, or it would be blank again after a power failure.</summary>
+    /// <summary>
+    /// First syncs a record that the replica votes. Otherwise it would be blank again after a power failure.
+    /// </summary>
     public bool TryBeginFirstView()
     {
         if (_firstSync is null)

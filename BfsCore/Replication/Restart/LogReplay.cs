@@ -4,9 +4,9 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Replays the write-ahead log at a start. Committed batches are executed again from the saved image on. If the log may
-/// have lost its end, other replicas may have lost more: then the batches after the last stable checkpoint are only
-/// retained, in case a new view wants them.
+/// Replays the write-ahead log at startup. Committed batches are executed again, from the saved image on. If the log
+/// may have lost its tail, other replicas may have lost more. The batches after the last stable checkpoint are then
+/// retained without being executed, in case a new view selects them.
 /// </summary>
 internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     StableCertificates certificates, DecidedBatches decided, DurabilityMark mark, MemberOperation members,
@@ -32,7 +32,8 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
         });
         // A checkpoint is logged as stable before it is saved: a log that lacks the image's is an old copy.
         bool isOldLog = records > 0 && core.Marks.Floor < image;
-        // Where replicas may lie, only a non-voting one believes a single other one, which may have the last state.
+        // Under --vote in a Byzantine cluster, a replica that lacks its state starts non-voting. Only then does it
+        // believe a single other replica, which may have the last copy of the state.
         bool needsSurvivor = core.Mode.IsForced && core.Quorums.Lying > 0
             && (machine.Diverged || core.Marks.Floor > machine.LastCommitted);
         if (lostVotes || isOldLog || needsSurvivor)
@@ -59,10 +60,12 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
             core.Mode.SetProvisional(default);
         }
         retained.DropThrough(machine.LastCommitted);
-        // The log may have lost the record that lowered the mark, and earlier builds wrote none.
+        // Cap the mark at the batches known here. The record that lowered it may be lost, and logs of earlier builds
+        // have no such record.
         SeqNum known = SeqNum.Max(retained.Last, SeqNum.Max(machine.LastCommitted, core.Marks.Low));
         mark.Restore(SeqNum.Min(mark.Seq, known), mark.View);
-        // A doubt would block retained batches, which may be the last copy. The next view judges the state again.
+        // Restore a doubt only if no batches are retained: it would block them, and they may be the last copy. The next
+        // view judges the state again.
         if (retained.Last <= machine.LastCommitted)
         {
             doubt.EndReplay();
@@ -193,7 +196,7 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
         certificates.Replay(record);
         if (seq == core.Marks.Stable && seq == machine.LastExecuted && seq.Value > 0)
         {
-            // The log begins with the image's checkpoint, and so says what the image must be.
+            // The log begins at the image's checkpoint, so its first record has the digest that the image must have.
             if (!record.Digest.IsZero && record.Digest != pages.CheckpointDigest(seq))
             {
                 machine.MarkDiverged();
@@ -201,8 +204,9 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
         }
         else if (machine.Diverged && seq.Value == 0 && !pages.IsTrusted && !pages.IsPartial && !pages.Audit.IsLarge)
         {
-            // The image is unusable, but the log has everything since the initial state, which is all zeros. No such
-            // log leads to a large image: that was being fetched, and most of it is right.
+            // The image is unusable, but the log has everything since the initial state, which is all zeros: start from
+            // there. A large image cannot stem from such a log. It was being fetched and is mostly right, so it is
+            // kept.
             pages.Blank();
             machine.BecomeWhole();
         }

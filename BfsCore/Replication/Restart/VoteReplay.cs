@@ -14,10 +14,13 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
     private readonly SortedDictionary<long, Voted> _votes = [];
 
     /// <param name="Proof">The receipts so far; in BFT-PK the certificate, if it prepared.</param>
-    /// <param name="NullReproposal">Its PRE-PREPARE, for the flags: the old batches keep no null batch.</param>
+    /// <param name="NullReproposal">
+    /// The PRE-PREPARE of a re-proposed null batch. It is kept here for its flags, because <see cref="OldBatches"/>
+    /// keeps no null batch.
+    /// </param>
     private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Proof, byte[]? NullReproposal = null);
 
-    /// <summary>Every view but the first is entered by a record of its own.</summary>
+    /// <summary>Only view 0 is entered here. Every later view has its own record of entry.</summary>
     public void OnBase(View view)
     {
         core.View.LeaveFor(view);
@@ -50,7 +53,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         {
             sets.AddPrePrepared(new ViewChangeEntry(record.Seq, record.Digest, record.View));
         }
-        // A liar may have made up the header of a fetched copy, which must not replace the proposal.
+        // Keep the batch that we voted for: a faulty replica may have forged the header of a fetched copy.
         bool isVotedFor = _votes.TryGetValue(record.Seq.Value, out Voted voted) && voted.Digest == record.Digest;
         return (isVotedFor && oldBatches.Has(record.Seq, record.Digest)) || TryKeepBatch(record);
     }
@@ -82,7 +85,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         sets.Replace(ViewChangeFacts.From(own));
         for (int i = 0; i < own.PreparedCount; i++)
         {
-            // The log may begin here, and have no other record of it.
+            // The log may begin with this record, and have no other record of the prepared batch.
             machine.RaiseReadsFrom(own.Prepared(i).Seq);
         }
         if (core.Format.Signed)
@@ -101,7 +104,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         return true;
     }
 
-    /// <param name="retained">Loses what the view has decided otherwise.</param>
+    /// <param name="retained">The batches that the new view has not selected are removed from it.</param>
     public bool OnEntered(in VoteRecord record, RetainedBatches retained)
     {
         ReadOnlySpan<byte> parts = record.Parts;
@@ -112,7 +115,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         }
         if (record.View > core.View.Current)
         {
-            // It left the previous view while non-voting, without a VIEW-CHANGE.
+            // This replica left the previous view while non-voting, so it logged no VIEW-CHANGE.
             core.View.LeaveFor(record.View);
             ForgetVotesOfView();
         }
@@ -130,7 +133,9 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         return true;
     }
 
-    /// <summary>The log is read: puts the batches of the current view, with own votes, into the message log.</summary>
+    /// <summary>
+    /// After the last record: puts the current view's batches, with this replica's votes, into the message log.
+    /// </summary>
     public void FillMessageLog()
     {
         if (core.View.IsActive)
@@ -141,11 +146,13 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
             }
             history.DiscardUnnamedBatches();
         }
-        // A new primary may have ended before it had proposed all that its view decided.
+        // A new primary may have stopped before it proposed all the batches that its NEW-VIEW decided.
         proposer.SkipThrough(SeqNum.Max(core.View.DecidedThrough, SeqNum.Max(machine.LastExecuted, core.Marks.Low)));
     }
 
-    /// <summary>The store outlives the log's end. If it has a later view, votes are lost.</summary>
+    /// <summary>
+    /// The stable store survives the loss of the log's tail. If it has a later view than the log, votes were lost.
+    /// </summary>
     public void CheckStoredView()
     {
         View stored = core.Ports.Store.LoadView();
@@ -162,7 +169,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
     {
         if (record.IsReference)
         {
-            // A converted log lacks the bulk batches that the image includes.
+            // A log that was converted from release 1.1.0 lacks the bulk batches that the image already includes.
             return record.Seq <= core.Marks.Stable || oldBatches.Has(record.Seq, record.Digest);
         }
         if (!oldBatches.TryKeep(record.Seq, record.Digest, record.Parts))
@@ -194,7 +201,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         batches.Restore(entry, voted.Digest);
         if (PrePrepare.TryParse(voted.NullReproposal, core.Format, out PrePrepare reproposal))
         {
-            // With the message, the next generation of the log has the flags too.
+            // Keep the message, so that the log's next generation has the flags too.
             reproposal.Message.CopyTo(entry.PrePrepareBuffer(reproposal.Message.Length));
             entry.SetPrePrepare(reproposal.Message.Length, voted.Digest, reproposal.TimeNanos);
             entry.AdoptFlags(reproposal.Flags);

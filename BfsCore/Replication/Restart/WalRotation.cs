@@ -25,7 +25,7 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
             LogBase();
             LogExecuted();
             LogView();
-            // After the view's own record, whose replay drops the retained batches that its NEW-VIEW lacks.
+            // This must follow the view's record, whose replay drops the retained batches that its NEW-VIEW lacks.
             LogRetained();
             LogVotes();
         }
@@ -52,7 +52,8 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
 
     private void LogBase()
     {
-        // Without the state that earlier votes were for, the log begins above them.
+        // The low water mark is above the stable checkpoint if this replica lacks a state that it has voted beyond. The
+        // log then begins at the low water mark.
         SeqNum low = core.Marks.Low;
         (Digest certified, byte[]? certificate) = certificates.Find(low);
         core.Wal.Mark(VoteRecordKind.Base, low, low == _base ? pages.CheckpointDigest(low) : certified, certificate);
@@ -85,7 +86,7 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
         }
     }
 
-    /// <summary>Announced checkpoints rest on these batches.</summary>
+    /// <summary>Logs the committed batches above the base, because announced checkpoints depend on them.</summary>
     private void LogExecuted()
     {
         for (SeqNum seq = _base.Next; seq <= machine.LastCommitted; seq = seq.Next)

@@ -2,13 +2,16 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Hands back the votes that P rests on here, and that a replica's VIEW-CHANGE does not name.</summary>
+/// <summary>
+/// During a view change, hands a replica back its lost votes: those that this replica's P depends on, and that the
+/// other's VIEW-CHANGE does not list.
+/// </summary>
 internal sealed class ReceiptSender(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, ViewChangeStore store,
     BatchSender batches)
 {
     /// <summary>
-    /// Per replica, the number at which its budget ran out. Only its next VIEW-CHANGE will tell what has arrived, so
-    /// the votes are sent in rotation.
+    /// Per replica, the number at which to continue after the send budget ran out. Only that replica's next VIEW-CHANGE
+    /// shows what has arrived, so the votes are sent in rotation.
     /// </summary>
     private readonly SeqNum[] _next = new SeqNum[core.N];
 
