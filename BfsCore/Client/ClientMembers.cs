@@ -18,7 +18,8 @@ internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork 
     public bool AreCurrent(long nowMicros) => _check.IsValid(nowMicros);
 
     /// <summary>
-    /// Follows a NEW-KEY. The query tells each replica where this client is, whoever has forwarded the NEW-KEY.
+    /// Call after sending a NEW-KEY. The query gives each replica this client's address, even if another party
+    /// forwarded the NEW-KEY.
     /// </summary>
     public void OnNewKeys(long nowMicros)
     {
@@ -26,7 +27,9 @@ internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork 
         Ask(nowMicros);
     }
 
-    /// <summary>Answers are missing: replicas may have been replaced, or may send them elsewhere.</summary>
+    /// <summary>
+    /// Call when answers are missing: replicas may have been replaced, or may be sending to another address.
+    /// </summary>
     public void AskAgain(long nowMicros)
     {
         if (_check.MayAsk(nowMicros))
@@ -58,7 +61,7 @@ internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork 
         return !_check.IsRunning;
     }
 
-    /// <summary>A MEMBER message. Any bytes are allowed.</summary>
+    /// <summary>Handles a MEMBER message, which may be malformed or hostile.</summary>
     /// <returns>Whether replicas were replaced or have moved: the client must choose new keys.</returns>
     public bool OnMember(ReadOnlySpan<byte> message, long nowMicros)
     {

@@ -2,8 +2,8 @@ namespace BfsCore.Client;
 
 /// <summary>
 /// Decides when a client asks the replicas for changes of the members, and when it may accept results. A client that
-/// was away may be talking to a quorum of retired machines; it waits until every replica has answered, or has had time
-/// to (docs/internals/membership.md, "Members").
+/// was away may be talking to a quorum of retired machines. So it waits until every replica has answered, or has had
+/// time to (docs/internals/membership.md, "Following the chain").
 /// </summary>
 /// <param name="membersMayChange">False in a cluster without an administrator: nothing is ever waited for.</param>
 internal sealed class MemberCheck(int n, bool membersMayChange)
@@ -36,7 +36,7 @@ internal sealed class MemberCheck(int n, bool membersMayChange)
 
     public bool MayAsk(long nowMicros) => nowMicros - _askedMicros >= ResendMicros;
 
-    /// <returns>Whether it did: the replicas are to be asked.</returns>
+    /// <returns>True if a check has started: the caller must ask the replicas.</returns>
     public bool StartIfDue(long nowMicros)
     {
         if (!membersMayChange || IsRunning || nowMicros - _checkedMicros < RefreshMicros)
@@ -59,8 +59,8 @@ internal sealed class MemberCheck(int n, bool membersMayChange)
     }
 
     /// <summary>
-    /// An unknown signed change has come: the client is behind, and the check goes on until it has caught up. Nobody
-    /// but the administrator can make more of these.
+    /// Starts or prolongs a check, because the client has turned out to be behind. Only authorized changes count for
+    /// that, so a faulty replica cannot prolong a check forever.
     /// </summary>
     public void Extend(long nowMicros)
     {
@@ -74,11 +74,11 @@ internal sealed class MemberCheck(int n, bool membersMayChange)
     /// <summary>Only answers to later queries count.</summary>
     public void ForgetAnswers() => (_answered, _firstSerial) = (0, (uint)Serial + 1);
 
-    /// <summary>An authentic message of a replica.</summary>
+    /// <summary>Counts a replica's authenticated answer.</summary>
     /// <param name="isUndisputed">No replica has named a change that the client does not follow.</param>
     public void Answered(ReplicaId replica, uint serial, bool isUndisputed, long nowMicros)
     {
-        // Outside a check an answer may have lain in the socket for long.
+        // Outside a check, an answer may have waited in the socket for a long time.
         if (serial < _firstSerial || (!IsRunning && nowMicros - _askedMicros > TimeoutMicros))
         {
             return;
@@ -94,7 +94,7 @@ internal sealed class MemberCheck(int n, bool membersMayChange)
     {
         if (nowMicros - _askedMicros > TimeoutMicros && IsRunning)
         {
-            // The process was suspended, and its queries with it.
+            // The process was suspended, so the answers so far may be stale. Start again.
             ForgetAnswers();
             Extend(nowMicros);
         }

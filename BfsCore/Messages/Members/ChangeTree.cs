@@ -1,6 +1,6 @@
 namespace BfsCore;
 
-/// <summary>A change that a party knows.</summary>
+/// <summary>A node of the <see cref="ChangeTree"/>: one known change.</summary>
 internal sealed class ChainLink(MemberChange? change, Digest digest)
 {
     /// <summary>Null for the root, which stands for the cluster file.</summary>
@@ -12,7 +12,9 @@ internal sealed class ChainLink(MemberChange? change, Digest digest)
 
     public ChainLink? Parent { get; private set; }
 
-    /// <summary>Who may sign its successor. Null while it is detached: a change before it is unknown.</summary>
+    /// <summary>
+    /// Who may sign the next change. Null while this link is detached, that is, while a change before it is unknown.
+    /// </summary>
     public Authority? Authority { get; private set; }
 
     public bool IsAttached => Authority is not null;
@@ -23,7 +25,7 @@ internal sealed class ChainLink(MemberChange? change, Digest digest)
 
     public void AttachTo(ChainLink parent) => (Parent, Authority) = (parent, parent.Authority!.After(change!));
 
-    /// <summary>Whether it is that link, or follows it.</summary>
+    /// <summary>Whether this link is the ancestor itself, or comes after it on the same branch.</summary>
     public bool DescendsFrom(ChainLink ancestor)
     {
         ChainLink? link = this;
@@ -34,7 +36,7 @@ internal sealed class ChainLink(MemberChange? change, Digest digest)
         return link == ancestor;
     }
 
-    /// <summary>The links from the first change to this one, which is attached.</summary>
+    /// <summary>The links from the first change to this one, which must be attached.</summary>
     public ChainLink[] Path()
     {
         var path = new ChainLink[Number];
@@ -48,7 +50,8 @@ internal sealed class ChainLink(MemberChange? change, Digest digest)
 
 /// <summary>
 /// The signed changes that a party knows, executed or not. A change is attached to its predecessor only if the chain
-/// before it authorizes it. Retired keys and invitations can sign any number of side branches, so those are bounded.
+/// before it authorizes it. The followed changes are those that the party treats as in force. Retired keys and
+/// invitations can sign any number of side branches, so the tree keeps a bounded number of those.
 /// </summary>
 internal sealed class ChangeTree
 {
@@ -64,7 +67,7 @@ internal sealed class ChangeTree
     /// <summary>The last followed link that is attached.</summary>
     private ChainLink _trunk;
 
-    /// <summary>How many changes were attached beside the way to <see cref="Head"/> since the last pruning.</summary>
+    /// <summary>How many changes were attached off the path to <see cref="Head"/> since the last pruning.</summary>
     private int _strays;
 
     /// <param name="members">Its changes are taken as authorized and followed; they may have gaps.</param>
@@ -98,14 +101,14 @@ internal sealed class ChangeTree
     /// <summary>The attached changes that are not followed.</summary>
     public IReadOnlyList<ChainLink> Candidates => _candidates;
 
-    /// <summary>The unknown changes that detached ones name.</summary>
+    /// <summary>The digests of unknown changes that detached ones name as their predecessors.</summary>
     public IEnumerable<Digest> Missing => _orphansParents.Where(digest => !_byDigest.ContainsKey(digest));
 
     public int Count => _byDigest.Count - 1;
 
     public ChainLink? Find(in Digest digest) => _byDigest.GetValueOrDefault(digest);
 
-    /// <summary>Whether a followed change is not on the way to this link, although its number is.</summary>
+    /// <summary>Whether the path to this link has, at some number, another change than the followed one.</summary>
     public bool Contradicts(ChainLink link)
     {
         ChainLink[] path = link.Path();
@@ -190,7 +193,7 @@ internal sealed class ChangeTree
         _orphansOf[previous].Add(link);
     }
 
-    /// <summary>Forgets the side branches. One that the replicas vouch for is fetched again.</summary>
+    /// <summary>Forgets the side branches. If the replicas vouch for one of them, it is fetched again.</summary>
     private void Prune()
     {
         ChainLink[] kept = Head.Path();

@@ -17,8 +17,8 @@ namespace BfsCore;
 internal sealed class MemberChain(ClusterConfig members)
 {
     /// <summary>
-    /// Fruitless signature checks and queries per period for each replica, and as many for all unauthenticated
-    /// messages.
+    /// The budget of signature checks that bring no progress, per period: one for each replica, and one shared by all
+    /// unauthenticated messages.
     /// </summary>
     private const int Checks = 32;
     private const long CheckPeriodMicros = 100_000;
@@ -26,7 +26,10 @@ internal sealed class MemberChain(ClusterConfig members)
     /// <summary>How many changes are asked for at once.</summary>
     private const int Window = 16;
 
-    /// <summary>How long following waits for more changes: the members in between may be long gone.</summary>
+    /// <summary>
+    /// How long to wait for further announced changes before following any, because the members in between may be long
+    /// gone.
+    /// </summary>
     private const long HoldMicros = 300_000;
 
     private const int MaxAsked = 1024;
@@ -42,10 +45,12 @@ internal sealed class MemberChain(ClusterConfig members)
     private bool _asksByNumber = members.Changes.Any(change => change.IsExtended);
     private long _holdUntilMicros = long.MinValue;
 
-    /// <summary>The changes of the initial value are taken as confirmed; they may have gaps.</summary>
+    /// <summary>
+    /// The members after the followed changes. The initial changes are taken as confirmed; they may have gaps.
+    /// </summary>
     public ClusterConfig Members { get; private set; } = members;
 
-    /// <summary>Whether no replica has named a change that is not followed.</summary>
+    /// <summary>True if every change that a replica has vouched for is followed.</summary>
     public bool IsUndisputed => Array.TrueForAll(_vouched, v => _tree.Find(v.Last) is { IsFollowed: true });
 
     /// <summary>The last known change of an address that is authorized, but not followed.</summary>
@@ -90,7 +95,7 @@ internal sealed class MemberChain(ClusterConfig members)
     /// <summary>The next change to ask the replicas for.</summary>
     public bool TryTakeQuery(out WantedChange wanted) => _queries.TryDequeue(out wanted);
 
-    /// <summary>A round of queries begins: whatever is still missing is asked for again.</summary>
+    /// <summary>Begins a round of queries, in which whatever is still missing is asked for again.</summary>
     public void AskAgain()
     {
         _asked.Clear();
@@ -100,7 +105,7 @@ internal sealed class MemberChain(ClusterConfig members)
         }
     }
 
-    /// <summary>A member has said, provably, that this change is in force.</summary>
+    /// <summary>Records a member's authenticated statement that this is its last change in force.</summary>
     public void Vouch(ReplicaId replica, long number, in Digest last)
     {
         ref (long Number, Digest Last) vouched = ref _vouched[replica.Value];
@@ -132,7 +137,7 @@ internal sealed class MemberChain(ClusterConfig members)
         }
     }
 
-    /// <summary>Takes a MEMBER message from anybody.</summary>
+    /// <summary>Handles a MEMBER message, whoever has sent it.</summary>
     /// <param name="isAuthentic">It has a valid MAC of the replica that it names.</param>
     /// <returns>As <see cref="Take"/>.</returns>
     public bool Hear(in MemberMessage message, bool isAuthentic, long nowMicros)
@@ -146,10 +151,14 @@ internal sealed class MemberChain(ClusterConfig members)
             isAuthentic ? message.Replica : new ReplicaId(Members.N), nowMicros);
     }
 
-    /// <summary>Takes a change or its stub. Any bytes are allowed.</summary>
+    /// <summary>Handles an encoded change or its stub. The bytes may be malformed or hostile.</summary>
     /// <param name="lastNumber">How many changes the sender claims to have.</param>
-    /// <param name="payer">Whose budget pays for the work; null for a command, which asked for it.</param>
-    /// <returns>Whether it is progress, which no retired key and no invitation can make without end.</returns>
+    /// <param name="payer">
+    /// The replica whose budget pays for the checks; null for a command, which has asked for the change itself.
+    /// </param>
+    /// <returns>
+    /// True if the change is progress. Neither a retired key nor an invitation can cause endless progress.
+    /// </returns>
     public bool Take(ReadOnlySpan<byte> bytes, long lastNumber, ReplicaId? payer, long nowMicros)
     {
         if (bytes.Length < ChangeEncoding.StubBytes)
@@ -158,7 +167,7 @@ internal sealed class MemberChain(ClusterConfig members)
         }
         if (_tree.Find(MemberChange.DigestOf(bytes)) is { } known)
         {
-            // A file after a gap.
+            // A known but detached change comes from a stored file after a gap: ask for the changes before it.
             AskBefore(known.IsAttached ? default : bytes, lastNumber);
             return false;
         }
@@ -245,7 +254,9 @@ internal sealed class MemberChain(ClusterConfig members)
         return true;
     }
 
-    /// <summary>Asks for what it takes to verify a change: what follows the head, or another branch.</summary>
+    /// <summary>
+    /// Asks for the changes that are needed to verify this one: those after the head, or those of another branch.
+    /// </summary>
     private void AskBefore(ReadOnlySpan<byte> bytes, long lastNumber)
     {
         if (bytes.IsEmpty || !_asksByNumber)
@@ -292,8 +303,8 @@ internal sealed class MemberChain(ClusterConfig members)
     /// <returns>The end of the longest confirmed chain; null if the followed one stays.</returns>
     private ChainLink? ChooseTip()
     {
-        // Two confirmed chains conflict only where a power failure undid a change that an earlier build had confirmed,
-        // or where retired keys have misled this party. Then the members' word decides.
+        // Two confirmed chains conflict only if a power failure undid a change that an earlier build had confirmed, or
+        // if retired keys have misled this party. The chain that f+1 members vouch for then wins.
         ChainLink? vouched = FindVouched();
         bool overrules = vouched is { IsFollowed: false } && (vouched.Number > _tree.Tip.Number
             || _tree.Contradicts(vouched));
@@ -311,10 +322,14 @@ internal sealed class MemberChain(ClusterConfig members)
         return overrules || _tree.IsGapFilled ? start : null;
     }
 
-    /// <summary>An authorized change names only its ancestors.</summary>
+    /// <summary>
+    /// The change that this link confirms. For an authorized change, that is always one of its ancestors.
+    /// </summary>
     private ChainLink? ConfirmedBy(ChainLink link) => _tree.Find(link.Change!.Confirmed);
 
-    /// <summary>Only the present administrators can lead off the followed chain; no retired key can.</summary>
+    /// <summary>
+    /// Only the present administrators can confirm a branch that leaves the followed chain; retired keys cannot.
+    /// </summary>
     private static bool IsByAdministratorsOf(in Digest term, ChainLink link) =>
         link.Parent!.Authority!.Term == term && !link.Change!.ByOperators;
 }

@@ -11,12 +11,12 @@ namespace BfsCore;
 /// </summary>
 internal sealed record RegistryPage(int Index, UInt128 Filled, IReadOnlyList<Registration> Records)
 {
-    /// <summary>Of all places and standing invitations.</summary>
+    /// <summary>The number of pages that all places and standing invitations take.</summary>
     public const int Count = ((ClientPlaces.MaxPlaces + ClientPlaces.MaxStanding - 1) / RecordsPerPage) + 1;
 
     public const int SignatureBytes = ChangeEncoding.SignatureBytes;
 
-    /// <summary>So many fit where the longest change does.</summary>
+    /// <summary>As many as fit in the space of the longest change.</summary>
     private const int RecordsPerPage = 11;
     private const int RecordsAt = 18;
 
@@ -38,7 +38,7 @@ internal sealed record RegistryPage(int Index, UInt128 Filled, IReadOnlyList<Reg
         registry.Records.Aggregate(UInt128.Zero, (bits, record) => bits | (UInt128.One << IndexOf(record.Principal))),
         [.. registry.Records.Where(record => IndexOf(record.Principal) == index)]);
 
-    /// <summary>Checks no signature. Any bytes are allowed.</summary>
+    /// <summary>Parses a page, which may be malformed or hostile. Checks no signature.</summary>
     public static RegistryPage? TryRead(ReadOnlySpan<byte> signed)
     {
         int length = signed.Length - RecordsAt - SignatureBytes;

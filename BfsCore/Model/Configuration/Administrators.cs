@@ -13,10 +13,12 @@ internal sealed record Administrators(IReadOnlyList<Administrator> Keys, int Thr
     public const int MaxCount = 7;
     public const int MaxNameBytes = 32;
 
-    /// <summary>Of all names together. The largest hand-over, with all signatures, then fits one datagram.</summary>
+    /// <summary>
+    /// The limit for all names together, so that the largest hand-over fits one datagram with all its signatures.
+    /// </summary>
     public const int MaxTotalNameBytes = 112;
 
-    /// <summary>The name of an administrator whom the cluster file gives none.</summary>
+    /// <summary>The name of an administrator who has none in the cluster file.</summary>
     public const string DefaultName = "administrator";
 
     public static Administrators None { get; } = new([], 0);

@@ -13,7 +13,10 @@ internal sealed record Authority(Digest Cluster, Administrators Administrators, 
 {
     public ProposalBases Bases { get; init; } = ProposalBases.Founding;
 
-    /// <summary>The basic encoding names no cluster and no signer, so it ends with the first hand-over.</summary>
+    /// <summary>
+    /// The basic encoding names no cluster and no signer, so it is accepted only until the first hand-over to other
+    /// administrators.
+    /// </summary>
     public bool AcceptsBasicEncoding => Term.IsZero && Administrators.Keys.Count == 1;
 
     public bool Authorizes(MemberChange change) => SignersOf(change).Authorize(change);
@@ -49,10 +52,10 @@ internal sealed record Authority(Digest Cluster, Administrators Administrators, 
     private IReadOnlyList<MemberChange> InvitationsAfter(MemberChange change) => change.Kind switch
     {
         ChangeKind.Settings or ChangeKind.Command or ChangeKind.Size => Invitations,
-        // An invitation does not outlive those who signed it.
+        // New administrators end all invitations that the previous ones signed.
         ChangeKind.Administrators => [],
-        // One replica is invited at a time. So the administrators sign between any two replacements, which confirms the
-        // first to a party that was away.
+        // Only one replica can be invited at a time. So the administrators must sign a change between any two
+        // replacements, and that change confirms the first replacement to a party that was away.
         ChangeKind.Invitation => [.. Invitations.Where(other => other.Principal != change.Principal
             && Math.Max(other.Principal, change.Principal) >= Limits.FirstClientId), change],
         _ => [.. Invitations.Where(other => other.Principal != change.Principal)],

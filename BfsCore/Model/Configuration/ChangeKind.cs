@@ -1,6 +1,6 @@
 namespace BfsCore;
 
-/// <summary>What a <see cref="MemberChange"/> does. Frozen numbers.</summary>
+/// <summary>What a <see cref="MemberChange"/> does. These numbers are stored: never change them.</summary>
 internal enum ChangeKind : byte
 {
     /// <summary>A new machine and key for a replica, a new client, or a revocation.</summary>
@@ -57,7 +57,9 @@ internal static class ChangeOf
             Uses = terms.Uses,
         };
 
-    /// <summary>Of all places with this client's key. It names a registered client's generation.</summary>
+    /// <summary>
+    /// Revokes all places that have this client's key. For a registered client, the change names its generation.
+    /// </summary>
     public static MemberChange Revocation(ClusterConfig members, ClientId client)
     {
         ClientInfo? named = members.FindClient(client);

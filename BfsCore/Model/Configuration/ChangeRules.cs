@@ -4,30 +4,31 @@ using BfsCore.Crypto;
 namespace BfsCore;
 
 /// <summary>
-/// Whether the content of a change makes sense for the members before it, whoever has signed it. Execution depends on
-/// this, so it ignores the members' addresses and names, in which the replicas' cluster files may differ.
+/// Checks whether a change's content is valid for the members before it, whoever has signed it. Execution depends on
+/// the result, so the checks ignore the members' addresses and names, in which the replicas' cluster files may differ.
 /// </summary>
 internal static class ChangeRules
 {
     public const int MaxUses = 1_000_000;
 
-    /// <summary>A mount shows several times within this that it is alive.</summary>
+    /// <summary>A live mount sends several requests within this time.</summary>
     public const int MinSilenceSeconds = 5;
 
     public const int MaxSilenceSeconds = 366 * 86_400;
 
     private const int MaxHostBytes = 253;
 
-    /// <summary>A hyphen and a client's number.</summary>
+    /// <summary>The suffix of a guest's name: a hyphen and the client's number.</summary>
     private const int NameSuffixBytes = 5;
 
-    /// <summary>Of a new change, which must fit the present holder of its place exactly.</summary>
+    /// <summary>Checks a new change, which must match the present holder of its place exactly.</summary>
     public static string? FirstProblem(MemberChange change, ClusterConfig members) =>
         OfContent(change, members) ?? (IsOfOneClient(change) ? OfHolder(change, members) : null);
 
     /// <summary>
-    /// Of a change that was signed. The registry may be behind it: a party may not know the registry, and a power
-    /// failure may undo it. So a change may skip generations, and no record keeps a revocation from executing.
+    /// Checks a change that is already signed. The registry here may be older than the signers' was: a party may not
+    /// know it, and a power failure may undo records. So the change may skip generations, and a revocation ignores the
+    /// registry.
     /// </summary>
     public static string? ProblemOfSigned(MemberChange change, ClusterConfig members)
     {
@@ -42,7 +43,9 @@ internal static class ChangeRules
         return mayHaveLeft && change.Generation > place.Generation ? null : OfHolder(change, known);
     }
 
-    /// <summary>Whether all keys that it brings are on the curve. Slow, so only checked before execution.</summary>
+    /// <summary>
+    /// Whether all keys in the change are on the curve. This is slow, so it is only checked before execution.
+    /// </summary>
     public static bool HasValidKeys(MemberChange change) => !change.IsExtended
         || change.Administrators.Keys.Select(a => a.PublicKey).Append(change.PublicKey).Append(change.InvitationKey)
             .All(key => key.IsEmpty || PublicKeys.IsOnCurve(key.Span));

@@ -8,7 +8,9 @@ internal static class ClientCounters
 {
     private const int MarkShift = 52;
 
-    /// <summary>They repeat after so many changes of one place, long after its requests have left all logs.</summary>
+    /// <summary>
+    /// The marks repeat after this many holders of one place, long after the first one's requests have left all logs.
+    /// </summary>
     private const int Marks = 2047;
 
     /// <summary>Zero only for a place's first holder.</summary>
@@ -22,7 +24,9 @@ internal static class ClientCounters
 
     public static bool IsOf(ulong counter, int generation) => Marked(counter, generation) == counter;
 
-    /// <summary>Whether it is of this holder or a later one, as far as marks that repeat can tell.</summary>
+    /// <summary>
+    /// Whether the counter is of this generation or a later one. Marks wrap around, so half of them count as later.
+    /// </summary>
     public static bool IsFrom(ulong counter, int generation) => generation == 0 || (MarkOf(counter) != 0
         && (MarkOf(counter) + Marks - MarkOf(Marked(0, generation))) % Marks < Marks / 2);
 }

@@ -8,7 +8,9 @@ internal static class ClientPlaces
     /// <summary>The further places that one key may take for its mounts.</summary>
     public const int MaxSiblings = 7;
 
-    /// <summary>An invitation for several machines has no place, and is known by a number from here on.</summary>
+    /// <summary>
+    /// A standing invitation, which admits several machines, has no place. It gets an id from this number on.
+    /// </summary>
     public const int FirstStandingId = 100_000;
 
     public const int MaxStanding = 64;
@@ -24,14 +26,14 @@ internal static class ClientPlaces
     public static IEnumerable<ClientInfo> WithKeyOf(IReadOnlyList<ClientInfo> clients, ClientInfo client) =>
         clients.Where(other => other.Exists && other.KeyOwner == client.KeyOwner);
 
-    /// <summary>A client's place after a change of it.</summary>
+    /// <summary>The state of a client's place after a change that concerns it.</summary>
     public static ClientInfo After(ClientInfo place, MemberChange change)
     {
         if (!change.Revokes)
         {
             return change.AdmitsClient ? ClientOf(change) : place;
         }
-        // Of a registered client, the chain knows the generation alone.
+        // The chain knows nothing of a registered client but the generation that its revocation names.
         ClientInfo revoked = change.Generation > place.Generation ? ClientOf(change) : place;
         return revoked with { IsRevoked = true, LeftAt = change.Number };
     }
@@ -46,13 +48,17 @@ internal static class ClientPlaces
         SilenceSeconds = change.SilenceSeconds,
     };
 
-    /// <summary>The places without a member: those that never had one, and then those that were left first.</summary>
+    /// <summary>
+    /// The places without a member: first those that never had one, then the others in the order in which they were
+    /// vacated.
+    /// </summary>
     public static IEnumerable<ClientInfo> Vacant(IReadOnlyList<ClientInfo> clients) =>
         clients.Where(place => !place.Exists).OrderBy(place => place.LeftAt);
 
     /// <summary>
-    /// The places for a machine that registers, the best first. Administrators take theirs from the other end, so that
-    /// their open proposals stay valid. Clients that come and go follow each other in few places.
+    /// The places for a machine that registers, best first. Places of earlier registered or ephemeral clients come
+    /// first, so that clients that come and go reuse few places. Administrators take places from the other end, so that
+    /// their open proposals stay valid.
     /// </summary>
     public static IEnumerable<ClientInfo> ForJoining(ClusterConfig members)
     {

@@ -19,7 +19,7 @@ internal sealed class ClientRegistry
 
     public bool IsEmpty => _records.IsEmpty;
 
-    /// <summary>Of a survey: too few replicas have answered, so records may be missing.</summary>
+    /// <summary>Set by a survey that too few replicas have answered: records may be missing.</summary>
     public bool IsIncomplete { get; private init; }
 
     public static ClientRegistry Of(IEnumerable<Registration> records) =>
@@ -40,7 +40,7 @@ internal sealed class ClientRegistry
         .Select(invitation => invitation.Uses == 0 ? invitation
             : invitation with { Uses = invitation.Uses - UsesOf(invitation) })];
 
-    /// <summary>Each place's latest holder, of the chain or of the registry. Any records are allowed.</summary>
+    /// <summary>Each place's latest holder, from the chain or from the registry. Tolerates arbitrary records.</summary>
     public ClientInfo[] ClientsOf(ClusterConfig chain)
     {
         ClientInfo[] clients = [.. chain.Clients];
@@ -84,14 +84,16 @@ internal sealed class ClientRegistry
         return record.HasLapsed ? holder with { IsRevoked = true, LeftAt = long.MaxValue } : holder;
     }
 
-    /// <summary>A sibling leaves with its owner, whose place another sibling may have by now.</summary>
+    /// <summary>
+    /// A sibling is revoked with its owner. By now, another sibling may have taken the owner's place.
+    /// </summary>
     private ClientInfo SiblingOf(Registration record, ClientInfo[] clients)
     {
         ClientInfo? owner = ClientPlaces.Find(clients, record.Owner);
         if (owner?.Generation != record.OwnerGeneration || owner.PublicKey.IsEmpty
             || Find(record.Owner)?.Generation > record.OwnerGeneration)
         {
-            // It left some time ago.
+            // The owner has left, and its place may have been reused.
             owner = new ClientInfo(default, "", default, RootSquash: true, []) { IsRevoked = true, LeftAt = 1 };
         }
         return owner with

@@ -24,7 +24,9 @@ public sealed partial record ClusterConfig
     /// <summary>The invitations that are neither used nor withdrawn. They may have expired.</summary>
     internal IReadOnlyList<MemberChange> Invitations { get; private init; } = [];
 
-    /// <summary>As far as it is known here. <see cref="Clients"/> and <see cref="Invitations"/> include it.</summary>
+    /// <summary>
+    /// The registry, as far as it is known here. <see cref="Clients"/> and <see cref="Invitations"/> reflect it.
+    /// </summary>
     internal ClientRegistry Registry { get; private init; } = ClientRegistry.Empty;
 
     /// <summary>The members as the cluster file names them, without later changes.</summary>
@@ -46,14 +48,14 @@ public sealed partial record ClusterConfig
     };
 
     /// <summary>
-    /// Keys the encryption of membership messages: the founding administrators' public keys, which every cluster file
-    /// has and no hand-over changes.
+    /// The secret from which membership messages get their encryption key: the founding administrators' public keys.
+    /// Every cluster file has them, and no hand-over changes them.
     /// </summary>
     internal byte[] EnvelopeSecret => [.. Founding.Administrators.Keys.SelectMany(a => a.PublicKey.ToArray())];
 
     private ClusterConfig? Before { get; init; }
 
-    /// <summary>The lists without the registry; null if that is empty.</summary>
+    /// <summary>The clients and invitations according to the chain alone; null if the registry is empty.</summary>
     private (IReadOnlyList<ClientInfo> Clients, IReadOnlyList<MemberChange> Invitations)? OfChain { get; init; }
 
     private long GrownBytes { get; init; }
@@ -66,7 +68,7 @@ public sealed partial record ClusterConfig
     /// <summary>Local to this machine; they never affect execution.</summary>
     private IReadOnlyList<ListenAddress> ListenAddresses { get; init; } = [];
 
-    /// <summary>The configuration after these changes instead of its own. They come in any order.</summary>
+    /// <summary>The configuration with these changes in place of its own. They may be given in any order.</summary>
     public ClusterConfig After(IEnumerable<MemberChange> changes)
     {
         bool isTuned = Changes.Any(change => change.Kind == ChangeKind.Settings);
@@ -193,7 +195,10 @@ public sealed partial record ClusterConfig
         return ClientPlaces.Vacant(Clients).Where(place => !reserved.Contains(place.Id.Value));
     }
 
-    /// <summary>Before any change is applied; the addresses hold for successors too.</summary>
+    /// <summary>
+    /// Sets this machine's listen addresses. Call it before any change is applied; the addresses also hold for
+    /// replicas' successors.
+    /// </summary>
     internal ClusterConfig ListeningAt(IReadOnlyList<ListenAddress> addresses)
     {
         ClusterConfig config = this with { ListenAddresses = addresses };

@@ -36,16 +36,18 @@ public sealed record MemberChange
     /// <summary>A new member's key; empty otherwise.</summary>
     public ReadOnlyMemory<byte> PublicKey { get; init; }
 
-    /// <summary>Of a replica.</summary>
+    /// <summary>A replica's host.</summary>
     public string Host { get; init; } = "";
     public int Port { get; init; }
 
-    /// <summary>Of a client, as in <see cref="ClientInfo"/>.</summary>
+    /// <summary>A client's name. This and the following properties are as in <see cref="ClientInfo"/>.</summary>
     public string Name { get; init; } = "";
     public bool RootSquash { get; init; }
     public IReadOnlyList<uint> AllowedUids { get; init; } = [];
 
-    /// <summary>Replicas accept a change that has any from version 8 on: earlier builds cannot read it.</summary>
+    /// <summary>
+    /// Replicas accept a change with groups only from version 8 on, because earlier builds cannot read it.
+    /// </summary>
     public IReadOnlyList<uint> AllowedGids { get; init; } = [];
 
     /// <summary>Whether a replica gets a new machine and key.</summary>
@@ -72,31 +74,38 @@ public sealed record MemberChange
     /// <summary>The new size of the service's region.</summary>
     internal long SizeBytes { get; init; }
 
-    /// <summary>Those who take over.</summary>
+    /// <summary>The new administrators.</summary>
     internal Administrators Administrators { get; init; } = Administrators.None;
 
     /// <summary>An override: replica keys sign it, since the administrators' keys are lost.</summary>
     internal bool ByOperators { get; init; }
 
-    /// <summary>Of an invitation and its acceptance.</summary>
+    /// <summary>In an invitation and its acceptance: the invitation's temporary public key.</summary>
     internal ReadOnlyMemory<byte> InvitationKey { get; init; }
     internal long ExpiresNanos { get; init; }
 
-    /// <summary>Of a client, as in <see cref="ClientInfo"/>.</summary>
+    /// <summary>
+    /// A client's generation. This and the following two properties are as in <see cref="ClientInfo"/>.
+    /// </summary>
     internal int Generation { get; init; }
     internal string Subdirectory { get; init; } = "";
     internal int SilenceSeconds { get; init; }
 
-    /// <summary>Of a standing invitation, which is for any vacant places: how many machines may use it.</summary>
+    /// <summary>
+    /// For a standing invitation, which admits machines to any vacant places: how many may use it. Otherwise 0.
+    /// </summary>
     internal int Uses { get; init; }
 
-    /// <summary>Of a movable change: see <see cref="ProposalBases"/>.</summary>
+    /// <summary>For a movable change: the last change of the same subject; see <see cref="ProposalBases"/>.</summary>
     internal Digest Basis { get; init; }
 
-    /// <summary>Of a movable change, in agreed time since 1970; otherwise 0.</summary>
+    /// <summary>When a movable change expires, in agreed time since 1970; otherwise 0.</summary>
     internal long ValidUntilNanos { get; init; }
 
-    /// <summary>Its signatures do not cover its number and its predecessor, so anybody may change those.</summary>
+    /// <summary>
+    /// True if the signatures do not cover the number and the predecessor, so that anybody may move the change to
+    /// another position in the chain.
+    /// </summary>
     internal bool IsMovable => ValidUntilNanos != 0;
 
     /// <summary>Identifies what was signed, wherever a movable change is in the chain.</summary>
@@ -104,10 +113,13 @@ public sealed record MemberChange
 
     internal bool CanExpire => IsMovable || !InvitationKey.IsEmpty;
 
-    /// <summary>Only such a change shows that earlier ones were executed.</summary>
+    /// <summary>
+    /// False for an acceptance, which the joining machine signs. Only the other changes prove that earlier ones were
+    /// executed.
+    /// </summary>
     internal bool IsOfAdministrators => Kind != ChangeKind.Acceptance;
 
-    /// <summary>The change that its signers knew to be confirmed; zero if there is none.</summary>
+    /// <summary>The earlier change that this one's signers knew to be confirmed; zero if there is none.</summary>
     internal Digest Confirmed => this switch
     {
         { IsOfAdministrators: false } => default,
@@ -126,7 +138,10 @@ public sealed record MemberChange
     /// <summary>Whether it has the extended encoding of version 8.</summary>
     internal bool IsExtended => Kind != ChangeKind.Member || !Cluster.IsZero;
 
-    /// <summary>Replicas ignore it in an earlier protocol version, as the builds of that version do.</summary>
+    /// <summary>
+    /// The protocol version that this change needs. In an earlier version replicas ignore it, as that version's builds
+    /// do.
+    /// </summary>
     internal int NeededVersion
     {
         get
@@ -147,7 +162,9 @@ public sealed record MemberChange
     /// <summary>Signs as a cluster's only administrator.</summary>
     public MemberChange SignedBy(ISigner administrator) => With([Sign(0, administrator)]);
 
-    /// <summary>Reads a change of a member that this administrator has signed alone. Any bytes are allowed.</summary>
+    /// <summary>
+    /// Reads a change of a member that this administrator has signed alone. The bytes may be malformed or hostile.
+    /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> administrator, out MemberChange change) =>
         TryParse(bytes, out change) && !change.IsExtended
         && new Signers(Administrators.Single(administrator.ToArray()).Keys, 1).Authorize(change);
@@ -155,7 +172,9 @@ public sealed record MemberChange
     /// <summary>What is wrong with it in a cluster, or null. Says nothing of its number or its signatures.</summary>
     public string? FirstProblem(ClusterConfig config) => ChangeRules.FirstProblem(this, config);
 
-    /// <summary>Reads a change or a proposal without checking any signature. Any bytes are allowed.</summary>
+    /// <summary>
+    /// Reads a change or a proposal without checking any signature. The bytes may be malformed or hostile.
+    /// </summary>
     internal static bool TryParse(ReadOnlySpan<byte> bytes, out MemberChange change)
     {
         // Only the canonical encoding is accepted.
@@ -163,7 +182,7 @@ public sealed record MemberChange
         return change is not null && change.Bytes.Span.SequenceEqual(bytes);
     }
 
-    /// <summary>The <see cref="Digest"/> of an encoded change, unchecked. Any bytes are allowed.</summary>
+    /// <summary>The <see cref="Digest"/> of an encoded change, which is not validated and may be malformed.</summary>
     internal static Digest DigestOf(ReadOnlySpan<byte> bytes) =>
         Digest.Read(SHA256.HashData(ChangeEncoding.ContentOf(bytes)));
 

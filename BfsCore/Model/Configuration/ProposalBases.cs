@@ -3,15 +3,18 @@ using System.Collections.Immutable;
 namespace BfsCore;
 
 /// <summary>
-/// The last change of each subject. A movable change names that as its basis instead of its predecessor, so it stays
-/// valid beside changes of other subjects, and only once (docs/internals/membership.md, "Proposals").
+/// The last change of each subject. A movable change names that change as its basis, instead of naming its predecessor.
+/// So it stays valid while other subjects change, and executes at most once
+/// (docs/internals/membership.md, "Proposals").
 /// </summary>
 /// <param name="Term">The basis of a subject that the present administrators have not changed.</param>
 /// <param name="LastProposal">The id of the administrators' last change, if that was movable.</param>
 internal sealed record ProposalBases(ImmutableSortedDictionary<string, Digest> BySubject, Digest Term,
     Digest LastProposal)
 {
-    /// <summary>Replicas and administrators are one subject, so that each such change confirms the last.</summary>
+    /// <summary>
+    /// Replicas and administrators are one subject, so that each change of them confirms the previous one.
+    /// </summary>
     private const string Cluster = "cluster";
 
     public static ProposalBases Founding { get; } =
@@ -19,7 +22,10 @@ internal sealed record ProposalBases(ImmutableSortedDictionary<string, Digest> B
 
     public Digest Of(MemberChange change) => BySubject.GetValueOrDefault(SubjectOf(change), Term);
 
-    /// <summary>The second change of a proposal cannot know where the first will be, and names its id.</summary>
+    /// <summary>
+    /// Whether a movable change has a valid basis. The second change of a proposal names the first one's id, because
+    /// the first one's position in the chain, and so its digest, is not known yet.
+    /// </summary>
     public bool Allow(MemberChange movable) => movable.Basis == Of(movable)
         || (!LastProposal.IsZero && movable.Basis == LastProposal && SubjectOf(movable) == Cluster);
 

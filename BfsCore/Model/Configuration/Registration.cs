@@ -28,7 +28,7 @@ internal sealed record Registration(int Principal, int Generation)
 
     public int OwnerGeneration { get; init; }
 
-    /// <summary>The agreed time of its execution, since 1970; 0 in a request.</summary>
+    /// <summary>The agreed time at which the record was executed, in seconds since 1970; 0 in a request.</summary>
     public uint Seconds { get; init; }
 
     public bool HasLapsed { get; init; }
@@ -50,7 +50,7 @@ internal sealed record Registration(int Principal, int Generation)
 
     public static Registration Lapse(ClientInfo client) => new(client.Id.Value, client.Generation) { HasLapsed = true };
 
-    /// <summary>Any <see cref="SizeBytes"/> bytes are allowed.</summary>
+    /// <summary>Accepts any <see cref="SizeBytes"/> bytes.</summary>
     public static Registration Read(ReadOnlySpan<byte> bytes) => new(Int32(bytes, 0), Int32(bytes, 4))
     {
         Invitation = Int32(bytes, 8),
@@ -81,7 +81,9 @@ internal sealed record Registration(int Principal, int Generation)
 
     public override int GetHashCode() => Principal ^ (Generation << 10);
 
-    /// <summary>A revocation names a registered client by its generation, so that is never 0.</summary>
+    /// <summary>
+    /// A registered client's generation is never 0, because a revocation names the client by its generation.
+    /// </summary>
     private static Registration NextHolderOf(ClientInfo place) =>
         new(place.Id.Value, Math.Max(1, place.NextGeneration));
 

@@ -23,7 +23,7 @@ internal sealed class RegistrationRequest
     public static bool Matches(ReadOnlySpan<byte> bytes) => bytes.StartsWith(Magic)
         && bytes.Length is >= SignaturesAt and <= SignaturesAt + (MaxSignatures * SignatureBytes);
 
-    /// <summary>Checks no signature. Any bytes are allowed.</summary>
+    /// <summary>Parses a request, which may be malformed or hostile. Checks no signature.</summary>
     public static RegistrationRequest? TryRead(ReadOnlySpan<byte> bytes) =>
         Matches(bytes) ? new RegistrationRequest(bytes.ToArray()) : null;
 
@@ -42,7 +42,7 @@ internal sealed class RegistrationRequest
     /// <summary>Whether it can execute with these members, apart from its signatures and the time.</summary>
     public bool IsPossibleIn(ClusterConfig members) => SignersIn(members) is not null;
 
-    /// <summary>The same with its signatures.</summary>
+    /// <summary>Whether it can execute with these members, and has valid signatures.</summary>
     public bool IsAuthorizedIn(ClusterConfig members)
     {
         if (SignersIn(members) is not { } keys || Bytes.Length != SignaturesAt + (keys.Length * SignatureBytes))
@@ -65,7 +65,10 @@ internal sealed class RegistrationRequest
         return [.. "BFS signed registration"u8, .. cluster, .. record.Encode()];
     }
 
-    /// <returns>Null if it cannot execute. Nobody signs a lapse: the state's own times decide.</returns>
+    /// <returns>
+    /// The keys that must sign; null if the request cannot execute. A lapse needs none, because the times in the state
+    /// decide it.
+    /// </returns>
     private ReadOnlyMemory<byte>[]? SignersIn(ClusterConfig members)
     {
         if (!members.HasAdministrators || ClientPlaces.Find(members.Clients, Record.Principal) is not { } place)
@@ -86,7 +89,8 @@ internal sealed class RegistrationRequest
             bool hasRoom = ClientPlaces.WithKeyOf(members.Clients, owner).Count() <= ClientPlaces.MaxSiblings;
             return hasRoom && Record == Registration.Sibling(place, owner) ? [owner.PublicKey] : null;
         }
-        // A machine that tries another place must not get both. Its key signs, so that nobody joins with another's.
+        // A machine that retries with another place must not get both. Its own key signs too, so that nobody joins with
+        // another's key.
         bool isMember =
             members.Clients.Any(one => one.Exists && one.PublicKey.Span.SequenceEqual(Record.PublicKey.Span));
         return !isMember && InvitationIn(members) is { } invitation
