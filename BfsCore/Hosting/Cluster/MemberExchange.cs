@@ -18,7 +18,7 @@ internal sealed class MemberExchange(ClusterConfig config)
     private readonly bool _seals = MemberEnvelope.IsWanted(config)
         && (config.Encryption == Encryption.Always || !config.Replicas.All(r => HostSyntax.IsLoopback(r.Host)));
 
-    /// <summary>The replicas that have answered, and whether ever in an envelope.</summary>
+    /// <summary>The replicas that have answered; true for those that have ever answered in an envelope.</summary>
     private readonly ConcurrentDictionary<ReplicaId, bool> _opensEnvelopes = [];
 
     /// <summary>Asks for a replica's last change. The query reveals nothing, so it may also go as plaintext.</summary>
@@ -37,7 +37,9 @@ internal sealed class MemberExchange(ClusterConfig config)
             ?? await first.ConfigureAwait(false) ?? await plain.ConfigureAwait(false);
     }
 
-    /// <summary>Asks a replica for a change, in the form in which it has answered.</summary>
+    /// <summary>
+    /// Asks a replica for a change: in plaintext if it has only answered that way, otherwise as the cluster requires.
+    /// </summary>
     /// <returns>The change or its stub; empty if the replica does not have it; null if it does not answer.</returns>
     public Task<byte[]?> AskAsync(ReplicaInfo replica, WantedChange wanted, TimeSpan timeout) =>
         ExchangeAsync(replica, !IsPlain(replica), wanted.QueryBytes, timeout,

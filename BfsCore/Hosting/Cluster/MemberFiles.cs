@@ -28,7 +28,7 @@ internal static class MemberFiles
                 stored.Add(change);
             }
         }
-        // A gap that hides a hand-over or an invitation leaves what depends on it to be fetched again.
+        // If a hand-over or an invitation is missing, the changes that depend on it are skipped, and fetched again.
         foreach (MemberChange change in stored.OrderBy(c => c.Number))
         {
             if (authority.Authorizes(change))
@@ -54,8 +54,8 @@ internal static class MemberFiles
     /// start learns the change from the replicas.
     /// </summary>
     /// <remarks>
-    /// An event loop that catches up cannot wait for thousands of syncs. So a client's extended change, which is not
-    /// needed to reach the replicas, is left to the kernel's writeback.
+    /// An event loop that is catching up cannot wait for thousands of syncs. So an extended change that concerns a
+    /// client is not synced: it is not needed to reach the replicas.
     /// </remarks>
     public static void Keep(ClusterDirectory directory, MemberChange change) =>
         Keep(directory, change, sync: !change.IsExtended || change.Principal < Limits.FirstClientId);

@@ -13,7 +13,9 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     /// <summary>Two rounds suffice unless the membership changes meanwhile.</summary>
     private const int MaxRounds = 8;
 
-    /// <summary>Rounds of queries to one replica that bring only changes beside the followed chain.</summary>
+    /// <summary>
+    /// The most rounds of queries to one replica that bring no progress, only changes on side branches.
+    /// </summary>
     private const int MaxFruitlessRounds = 32;
 
     private readonly MemberChain _chain = new(config);
@@ -39,7 +41,10 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     public int CountVouchers(MemberChange change) =>
         _vouched.Count(s => s.Number > change.Number || s.Last == change.Digest);
 
-    /// <summary>Asks the replicas and their successors until none is replaced or moves; then the registry.</summary>
+    /// <summary>
+    /// Asks the replicas, and then their successors, until no further one is replaced or moved. Then reads the
+    /// registry.
+    /// </summary>
     public async Task FollowAsync()
     {
         for (int round = 0; round < MaxRounds; round++)
@@ -52,7 +57,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             }
         }
         ClientRegistry known = Members.Registry;
-        // Builds that do not sign would not answer.
+        // Ask only replicas that sign: earlier builds have no registry.
         Members = Members.With(await new RegistrySurvey(_exchange, Members, timeout)
             .AskAllAsync(_vouched.Where(s => s.IsSigned).Select(s => s.Replica)).ConfigureAwait(false));
         RegistryFiles.RemoveUndone(directory, Members, known);
@@ -74,22 +79,24 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
         await FetchMissingAsync(statements).ConfigureAwait(false);
         foreach (MemberChange change in _chain.Advance(long.MaxValue))
         {
-            // It may be this machine's own acceptance, without which its client does not start.
+            // Sync it: it may be this machine's own acceptance, without which its client does not start.
             MemberFiles.Keep(directory, change, sync: true);
         }
         Members = _chain.Members.With(Members.Registry);
     }
 
-    /// <summary>Sends a change to the members before it, in the form in which they have answered.</summary>
+    /// <summary>
+    /// Sends a change to the members before it, in an envelope or in plaintext, as each has answered.
+    /// </summary>
     public Task SendAsync(MemberChange change) => _exchange.SendAsync(change.Bytes);
 
     /// <summary>
-    /// Fetches from one replica after the other, each time what is still missing of its chain. So a liar can withhold
-    /// nothing; and it costs a bounded number of rounds, since each must bring progress or explore a short branch.
+    /// Asks each replica in turn for what is still missing of its chain, so a faulty replica can withhold nothing. It
+    /// can waste only a bounded number of rounds, since each must bring progress or explore a short branch.
     /// </summary>
     private async Task FetchMissingAsync(Statement[] statements)
     {
-        // The longest chain that a correct replica is sure to have comes first.
+        // Start with the longest chain that f+1 replicas reach, because a correct replica has that one.
         foreach (Statement source in statements.OrderByDescending(s =>
             (statements.Count(other => other.Number >= s.Number) >= Members.WeakQuorum, s.Number)))
         {

@@ -21,7 +21,7 @@ public sealed class MembershipException : Exception
 /// <summary>The administrator's client: has the replicas agree on a membership change.</summary>
 internal static class MembershipClient
 {
-    /// <summary>Rounds of queries before silence is a reason to refuse: a busy machine misses one.</summary>
+    /// <summary>Rounds of queries before a command gives up on silent replicas. A busy machine may miss one.</summary>
     private const int Attempts = 3;
 
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
@@ -88,7 +88,7 @@ internal static class MembershipClient
         while (true)
         {
             await first.SendAsync(change).ConfigureAwait(false);
-            // Always the members before the change: a successor does not run yet.
+            // Always ask the members before the change, because a successor is not running yet.
             var survey = new MemberSurvey(directory, config, AnswerTimeout);
             await survey.AskAsync(moving).ConfigureAwait(false);
             MemberChange? made = survey.Members.FindChange(change.Number);
@@ -103,7 +103,7 @@ internal static class MembershipClient
             if (made is null && change.Kind == ChangeKind.Acceptance
                 && change.HasExpired(clock.NowNanos - (config.MaxClockSkewMillis * 1_000_000L)))
             {
-                // One that was executed in time may not be durable yet.
+                // An acceptance that was executed in time may not be durable yet, so it may still happen.
                 throw new MembershipException("this invitation has expired before the replicas confirmed its use")
                 {
                     Reason = RefusalReason.Expired,
@@ -131,13 +131,13 @@ internal static class MembershipClient
         }
     }
 
-    /// <summary>Ends the wait for a change of a place that a client has taken by itself meanwhile.</summary>
+    /// <summary>Throws if a client has meanwhile registered in the place that the change concerns.</summary>
     private static async Task RequireSameHolderAsync(ClusterDirectory directory, ClusterConfig config,
         MemberChange change)
     {
         var survey = new MemberSurvey(directory, config, AnswerTimeout);
         await survey.FollowAsync().ConfigureAwait(false);
-        // The chain is asked last: the registry may already show what followed this change.
+        // Ask for the chain again after the registry, whose records may already be those that followed this change.
         await survey.AskAsync().ConfigureAwait(false);
         if (survey.IsNext(change) && survey.Members.LastNumber < change.Number
             && ChangeRules.ProblemOfSigned(change, survey.Members) is { } problem)
@@ -147,7 +147,7 @@ internal static class MembershipClient
         }
     }
 
-    /// <summary>Ends the wait for a size if no quorum is left without the replicas that cannot grow.</summary>
+    /// <summary>Throws if so many replicas cannot grow that no quorum can reach the new size.</summary>
     private static async Task RequireRoomAsync(ClusterConfig config)
     {
         HealthReport?[] reports = await Task.WhenAll(config.Replicas.Select(replica =>
@@ -164,8 +164,9 @@ internal static class MembershipClient
     }
 
     /// <summary>
-    /// Replicas ignore a change that their version lacks. They switch within seconds when all of them run a build that
-    /// has it, as in a new cluster; that is waited for, and so is a replica that does not answer in time.
+    /// Waits until the protocol version that a change needs is in force, because replicas ignore the change before
+    /// that. They switch within seconds once all run a build that supports it, as in a new cluster. Also waits for
+    /// replicas that are slow to answer.
     /// </summary>
     internal static async Task RequireVersionAsync(ClusterConfig members, IReadOnlyList<ReplicaId> running, int needed)
     {

@@ -2,14 +2,18 @@ using System.Diagnostics;
 
 namespace BfsCore.Hosting;
 
-/// <summary>Has the replicas give a place to a machine that joins, or that mounts once more.</summary>
+/// <summary>
+/// Asks the replicas for a place, for a machine that joins or that needs a further place for another mount.
+/// </summary>
 internal static class RegistryClient
 {
     private static readonly TimeSpan s_answerTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Submits a request until its place has that generation, for whichever machine.</summary>
-    /// <returns>The members then; null if the time is over first, and the request may still execute.</returns>
+    /// <summary>
+    /// Repeats a request until its place has reached the requested generation, even if another machine got it.
+    /// </summary>
+    /// <returns>The members at that point; null after a timeout, in which case the request may still execute.</returns>
     public static async Task<ClusterConfig?> SubmitAsync(ClusterConfig members, RegistrationRequest request,
         TimeSpan patience)
     {

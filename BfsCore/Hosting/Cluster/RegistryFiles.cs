@@ -35,7 +35,7 @@ internal static class RegistryFiles
         }
     }
 
-    /// <summary>Removes the stored records that a survey has refuted: a power failure has undone them.</summary>
+    /// <summary>Removes the stored records that a survey shows to have been undone by a power failure.</summary>
     /// <param name="known">The registry before the survey. A file that was written since then stays.</param>
     public static void RemoveUndone(ClusterDirectory directory, ClusterConfig members, ClientRegistry known)
     {

@@ -10,8 +10,8 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
     /// <summary>Each query takes a socket.</summary>
     private const int MaxQueries = 33;
 
-    /// <param name="Pages">Those that have come, by index.</param>
-    /// <param name="IsEarlier">It answers as the builds without a registry do.</param>
+    /// <param name="Pages">The pages that the replica has sent, by index.</param>
+    /// <param name="IsEarlier">The replica answers like an earlier build, which has no registry.</param>
     private sealed record Claims(Dictionary<int, RegistryPage> Pages, bool IsEarlier)
     {
         public bool Covers(int index) => Pages.ContainsKey(index)
@@ -30,7 +30,9 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
             ? registry : registry.AsIncomplete();
     }
 
-    /// <summary>The same for one place. It ends when f+1 replicas have this generation, or a quorum answered.</summary>
+    /// <summary>
+    /// Updates the registry for one place. Ends when f+1 replicas have this generation, or a quorum has answered.
+    /// </summary>
     public async Task<ClientRegistry> AskAsync(int principal, int generation)
     {
         List<Claims> claims = [];
@@ -49,7 +51,9 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
         return registry;
     }
 
-    /// <summary>Whether a quorum has answered for a page, or f+1 replicas alike.</summary>
+    /// <summary>
+    /// Whether a quorum has answered for a page, or at least f+1 replicas have and all their answers agree.
+    /// </summary>
     private bool IsSettled(int index, Claims[] claims)
     {
         IReadOnlyList<Registration>[] said = [.. claims.Where(one => one.IsEarlier || one.Covers(index))
@@ -65,7 +69,10 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
         return ClientRegistry.Of(principals.Select(principal => Choose(principal, claims)).OfType<Registration>());
     }
 
-    /// <summary>A known record stays unless a quorum is behind it, as after a power failure that undid it.</summary>
+    /// <summary>
+    /// Picks the latest record that f+1 replicas report. A later record that is known here stays, unless a quorum lacks
+    /// it, as after a power failure that undid it.
+    /// </summary>
     private Registration? Choose(int principal, IReadOnlyList<Claims> claims)
     {
         Registration?[] said = [.. claims.Where(one => one.Covers(RegistryPage.IndexOf(principal)))

@@ -3,20 +3,23 @@ using System.Diagnostics;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// Deals with changes that this machine has stored and the replicas have lost, as a power failure may cause without
-/// disk durability. No later change would follow the replicas' last one, so a command first submits these again.
+/// Restores changes that this machine has stored but the replicas have lost, as after a power failure without disk
+/// durability. A new change would name a predecessor that the replicas lack, so a command first submits the lost ones
+/// again.
 /// </summary>
 internal static class UndoneChanges
 {
-    /// <summary>Also the time for replicas that have just restarted to vouch for all that they have.</summary>
+    /// <summary>
+    /// How long to resubmit one change. It also gives restarted replicas time to vouch for all that they have.
+    /// </summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Follows the chain as <see cref="MembershipClient.RefreshAsync"/> does, and restores it.</summary>
     /// <returns>
-    /// The members that the next change must follow, and what cannot be restored: an expired acceptance, or a change
-    /// of a place that another has taken since, and the changes after it. Their files stay until another change takes
-    /// their place.
+    /// The members on which the next change must build, and the changes that cannot be restored. Those begin with one
+    /// that has expired, or whose place another client has taken since. Their files stay until other changes replace
+    /// them.
     /// </returns>
     /// <exception cref="MembershipException">Too few replicas answer.</exception>
     public static async Task<(ClusterConfig Members, MemberChange[] Lost)> RestoreAsync(ClusterDirectory directory,

@@ -32,7 +32,7 @@ internal sealed class Members
     /// <summary>The last change in force: the state's last change, unless one is missing.</summary>
     public Digest Last { get; private set; }
 
-    /// <summary>The number of the last change that administrators have named in their last one.</summary>
+    /// <summary>The number of the change that the administrators' last change confirms; 0 if there is none.</summary>
     public long LastNamed => InForce.Changes.LastOrDefault(change => change.IsOfAdministrators) is { } last
         ? _byDigest.GetValueOrDefault(last.Confirmed)?.Number ?? 0 : 0;
 

@@ -7,8 +7,8 @@ namespace BfsCore.Replication;
 /// The <see cref="ClientRegistry"/> in the state, in bytes that the <see cref="ReplyTable"/> leaves unused. The first
 /// page has the batch of its last change, a bit for each place that has a record, and the invitations' uses.
 /// </summary>
-/// <param name="start">Of its part of the first page.</param>
-/// <param name="recordAt">Where the record of a client's index is.</param>
+/// <param name="start">The offset of the registry's part of the first page.</param>
+/// <param name="recordAt">Gives the offset of the record for a client's index.</param>
 internal sealed class RegistryTable(StateRegion region, long start, int clients, Func<int, long> recordAt)
 {
     private const int BitsAt = sizeof(long), UsesAt = BitsAt + (ClientPlaces.MaxPlaces / 8);
@@ -16,10 +16,10 @@ internal sealed class RegistryTable(StateRegion region, long start, int clients,
     [StructLayout(LayoutKind.Sequential)]
     private readonly record struct Uses(int Invitation, int Count);
 
-    /// <summary>Zero if there is no record.</summary>
+    /// <summary>The batch that last changed the registry; zero if there is no record.</summary>
     public SeqNum ChangedIn => new(region.Get<long>(start));
 
-    /// <summary>Any state is allowed.</summary>
+    /// <summary>Tolerates arbitrary bytes in the state.</summary>
     /// <exception cref="DamagedStateException">One of its pages is damaged.</exception>
     public IEnumerable<Registration> Read()
     {

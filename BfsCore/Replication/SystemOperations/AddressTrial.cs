@@ -1,13 +1,15 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Finds a replica whose move this one has missed, when too few others are left to confirm the move. While the
-/// replica's keys are missing or wrong, its old and its new address are used in turn. An address grants nothing: only
-/// the holder of the replica's key can end the trouble.
+/// Finds a replica whose move this one has missed, when too few others are left to confirm the move. While that
+/// replica's session keys are missing or wrong, its old and its new address are tried in turn. That is safe, because an
+/// address grants nothing: only the holder of the replica's key can authenticate.
 /// </summary>
 internal sealed class AddressTrial(ReplicaId self, Peers peers, INetwork network, Agenda agenda)
 {
-    /// <summary>Rounds with trouble before the other address is tried. Every key refresh causes one.</summary>
+    /// <summary>
+    /// Rounds with missing or wrong keys before the other address is tried. Every key refresh causes one such round.
+    /// </summary>
     private const int Patience = 4;
 
     private int _troubledRounds;
@@ -56,7 +58,7 @@ internal sealed class AddressTrial(ReplicaId self, Peers peers, INetwork network
     private void SendTo(int replica, string host, int port)
     {
         network.Move(new ReplicaId(replica), host, port);
-        // A channel to a new address needs secrets.
+        // A channel to a new address needs new keys.
         agenda.PostKeyRefresh();
     }
 }

@@ -1,8 +1,8 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Finds the ephemeral clients that have been silent for their time. Any replica may propose to remove one, and
-/// the state decides.
+/// Finds the ephemeral clients that have been silent for longer than their terms allow. Any replica may propose to
+/// remove one; the times in the state decide.
 /// </summary>
 internal sealed class Lapses(ReplicaCore core, StateMachine machine, Members members)
 {
@@ -11,18 +11,25 @@ internal sealed class Lapses(ReplicaCore core, StateMachine machine, Members mem
     /// <summary>After a start or an outage, a live client sends a request within this time.</summary>
     private const long ReturnMicros = 60_000_000;
 
-    /// <summary>A later removal shows that the drive was unavailable, which is not the client's silence.</summary>
+    /// <summary>
+    /// A removal that is later than this shows that the drive was unavailable, so the silence was not the client's
+    /// fault.
+    /// </summary>
     private const long PunctualSeconds = 5;
 
     private long _checkedMicros;
 
-    /// <summary>Whether no place with this client's key has had a request executed for too long.</summary>
+    /// <summary>
+    /// True if all places with this client's key have been silent for too long: none has had a request executed.
+    /// </summary>
     public bool IsDue(int principal, long clockNanos) =>
         ClientPlaces.Find(members.InForce.Clients, principal) is { } client
         && ClientPlaces.WithKeyOf(members.InForce.Clients, client).All(place => IsSilent(place, clockNanos));
 
-    /// <summary>Gives a client that is long overdue some more time, in the state.</summary>
-    /// <returns>Whether it stays for now.</returns>
+    /// <summary>
+    /// If the removal is late, gives the client time to return, by advancing its last-heard time in the state.
+    /// </summary>
+    /// <returns>True if the client stays for now.</returns>
     public bool TryPostpone(int principal, long clockNanos)
     {
         IReadOnlyList<ClientInfo> clients = members.InForce.Clients;
@@ -37,7 +44,7 @@ internal sealed class Lapses(ReplicaCore core, StateMachine machine, Members mem
         return true;
     }
 
-    /// <returns>Such a client, or null. The state is searched once a second.</returns>
+    /// <returns>A client that is due to lapse, or null. The state is searched once a second.</returns>
     public ClientInfo? FindDue()
     {
         if (core.NowMicros - _checkedMicros < CheckMicros)

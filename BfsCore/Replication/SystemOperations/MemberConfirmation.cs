@@ -18,7 +18,9 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     private MemberChange? _confirmed;
     private Digest _confirmedDigest;
 
-    /// <summary>How many changes of which chain are known to be applied.</summary>
+    /// <summary>
+    /// The chain, named by its last change, and the number through which its changes are known to be applied.
+    /// </summary>
     private (Digest Chain, long Number) _appliedThrough;
 
     /// <inheritdoc cref="MemberFollower.HasHeardOfSuccessor"/>
@@ -44,8 +46,9 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
             ApplyThrough(state.Number);
             return;
         }
-        // Administrators sign a change only when the one before is confirmed; an acceptance shows nothing. And once a
-        // checkpoint is stable, the water marks pass the numbers for which a replaced replica's votes may count.
+        // The last change is not known to be durable yet. Apply those that a later change of the administrators
+        // confirms; an acceptance confirms nothing. Apply all once they are in a stable checkpoint, because the water
+        // marks then pass the numbers for which a replaced replica's votes may count.
         ApplyThrough(seq <= core.Marks.Stable && !core.Mode.IsProvisional ? state.Number : members.LastNamed);
         durable.AwaitMemberChange(seq);
     }
@@ -72,7 +75,9 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
         _answers.Answer(message, core.Inbox.Source, _confirmed, change is null ? default : change.Bytes.Span);
     }
 
-    /// <summary>A chain that the others confirm is applied, unless the state has another one.</summary>
+    /// <summary>
+    /// Applies a chain that the other replicas confirm, unless it contradicts the chain in the state.
+    /// </summary>
     public void OnAnswer(in MemberMessage answer)
     {
         bool seeksSurvivor = core.Mode.IsListening && core.Mode.IsBlank;
@@ -89,8 +94,9 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     }
 
     /// <summary>
-    /// After a restart nothing is known to be durable until there is a quorum, and that may need a replica which has
-    /// missed changes. So replicas also get the last applied change, though nobody vouches for it.
+    /// The change to send to an asker. After a restart, no change is known to be durable until there is a quorum, and
+    /// that quorum may need a replica which has missed changes. So a replica gets the last applied change, although
+    /// this replica does not vouch for it.
     /// </summary>
     private MemberChange? LastFor(ReadOnlySpan<byte> query) =>
         MemberQuery.ProofOf(query) == MemberQuery.Proof.Mac && MemberQuery.AskerOf(query) < core.N
@@ -127,7 +133,8 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
         }
         if (replaced.Count > 0 || MemberChain.Moved(before, core.Peers.Applied).Any())
         {
-            // A predecessor's votes count only in complete certificates, and a channel to a new address needs secrets.
+            // Refresh the keys: a predecessor's votes may count only in complete certificates, and a channel to a new
+            // address needs new keys.
             core.Agenda.PostKeyRefresh();
         }
         _follower.Reset(core.Peers.Applied);

@@ -12,7 +12,10 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
 {
     private const long QueryIntervalMicros = 500_000;
 
-    /// <summary>An unconfirmed change may never have been executed. If it was, each query brings it again.</summary>
+    /// <summary>
+    /// How long an unconfirmed change is remembered as news. It may never have been executed; if it was, each query
+    /// brings it again.
+    /// </summary>
     private const long RumorMicros = 10 * QueryIntervalMicros;
 
     private readonly MoveAnnouncer _announcer = new(id, members.N, outbox);
@@ -24,7 +27,9 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     /// <summary>Built on demand: a replica that catches up applies many changes in a row.</summary>
     private MemberChain Chain => _chain ??= new MemberChain(_applied);
 
-    /// <summary>Whether another has lately sent an authorized replacement of this replica, without vouching.</summary>
+    /// <summary>
+    /// Whether another replica has recently sent an authorized but unconfirmed replacement of this replica.
+    /// </summary>
     public bool HasHeardOfSuccessor(long nowMicros) =>
         nowMicros < _rumorEndMicros && _chain is not null && _chain.Unfollowed().Exists(IsOfSuccessor);
 
@@ -51,7 +56,9 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     }
 
     /// <summary>Handles a MEMBER message that claims to be from a replica.</summary>
-    /// <param name="rollCall">After --vote, when the only survivor may be an unknown successor.</param>
+    /// <param name="rollCall">
+    /// Given only after --vote, when the only survivor may be a successor that this replica does not know.
+    /// </param>
     /// <returns>The whole chain, if more of it is now confirmed; otherwise empty.</returns>
     public IReadOnlyList<MemberChange> Hear(in MemberMessage message, RollCall? rollCall, long nowMicros)
     {

@@ -16,12 +16,14 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     private const int ChecksPerPeriod = 16;
     private const long CheckPeriodMicros = 100_000;
 
-    /// <summary>A size is proposed for so long after a command has sent it, not until days later.</summary>
+    /// <summary>
+    /// A new size is proposed only for this long after a command has sent it, so that it cannot take effect days later.
+    /// </summary>
     private const long SizeProposalMicros = 5_000_000;
 
     private readonly AnswerBudget _checks = new(1, ChecksPerPeriod, ChecksPerPeriod, CheckPeriodMicros);
 
-    /// <summary>What a command has sent, until it is executed.</summary>
+    /// <summary>The change that this replica is trying to have ordered, until it is executed.</summary>
     private MemberChange? _proposed;
     private (ulong Counter, byte[] Message) _request;
     private long _proposedMicros;
@@ -52,7 +54,7 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         {
             return false;
         }
-        // The first copy of a missing change costs nothing: a long chain is fetched as fast as it comes.
+        // The first copy of a missing change is exempt from the budget, so a long chain is fetched at full speed.
         if ((!isMissing || members.WasMissingForged) && !_checks.TrySpend(new ReplicaId(0), 1, core.NowMicros))
         {
             core.Inbox.Drop(DropReason.OverBudget);
@@ -114,7 +116,8 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
             (_proposed, DeadlineMicros) = (null, long.MaxValue);
             return null;
         }
-        // The same request is repeated, as backups time it; unless a later one of this replica was executed first.
+        // Repeat the same request, because backups are timing it. Write a new one only if there is none yet, or if this
+        // replica has had that one or a later one executed.
         if (machine.Replies.Compare(core.RequesterOf(core.Id), 0, 0, _request.Counter) <= 0)
         {
             byte[]? operation =
@@ -214,7 +217,9 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     private void Propose(MemberChange change, long dueMicros) =>
         (_proposed, _request, _proposedMicros, DeadlineMicros) = (change, (0, []), core.NowMicros, dueMicros);
 
-    /// <summary>No command sends an undone change, so this replica asks the others for their reservations.</summary>
+    /// <summary>
+    /// No command is sending an undone change. So for a size, this replica itself asks the others to reserve the space.
+    /// </summary>
     private void ProposeAgain(MemberChange undone)
     {
         Propose(undone, core.NowMicros + RetryMicros);
@@ -235,7 +240,9 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         ResizeRequest.TryParse(request.Operation, core.Format, out ResizeRequest resize)
         && (AcceptsInstead is not null || reservations.HasQuorum(resize, change.SizeBytes, timeNanos));
 
-    /// <summary>The log holds every change that its replay needs, whatever becomes of the host's files.</summary>
+    /// <summary>
+    /// Logs a change too, so that a replay has every change that it needs, even if the host's files are lost.
+    /// </summary>
     private void Learn(MemberChange change)
     {
         if (members.Find(change.Digest) is null)
@@ -261,13 +268,15 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         }
     }
 
-    /// <summary>A state of version 8 may name extended changes, and all replicas then read extended queries.</summary>
+    /// <summary>
+    /// From version 8 on, the state may name extended changes, and all replicas understand extended queries.
+    /// </summary>
     private void AskForMissing() => core.Outbox.Forward(MemberQuery.WriteFor(core.Outbox.Buffer, new WantedChange(
         members.Missing, IsExtended: machine.TryRead(m => m.Replies.Version) >= ProtocolFeatures.ExtendedChanges)));
 
     /// <summary>
-    /// A change that was applied here and is not in the state is ordered again: a power failure may have undone it, and
-    /// earlier builds confirmed changes before they were durable.
+    /// The next change that was applied here but is not in the state, and so must be ordered again. A power failure may
+    /// have undone it, and earlier builds confirmed changes before they were durable.
     /// </summary>
     private MemberChange? FindUndone()
     {
@@ -282,7 +291,7 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         && change.Previous == state.Digest && ChangeRules.ProblemOfSigned(change, members.InForce) is null
         && machine.Replies.Version >= change.NeededVersion;
 
-    /// <summary>By this replica's estimate of the time at which it would execute.</summary>
+    /// <summary>Judges by this replica's estimate of the time at which the change would execute.</summary>
     private bool HasExpired(MemberChange change) => change.IsTooLateAt(machine.ClockAt(core.Clock.Now.WallNanos));
 
     private bool IsAuthorized(MemberChange change) => Refusal.OfSigned(change, members.InForce) is null;

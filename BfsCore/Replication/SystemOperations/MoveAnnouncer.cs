@@ -3,15 +3,18 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Tells a replica of this one's move when nobody else can. Its queries go to the old address, so if the other replicas
-/// are down it never learns of the new one. It still answers queries, and the answers show which changes it lacks.
+/// Tells another replica of this replica's move when nobody else can. That replica sends its queries to the old
+/// address, so if the others are down, it never learns the new one. But it still answers queries, and its answers show
+/// which changes it lacks.
 /// </summary>
 internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
 {
-    /// <summary>Rounds for which a replica may lack the move: it usually finds out by itself.</summary>
+    /// <summary>How many rounds to wait before telling a replica, which usually finds out by itself.</summary>
     private const int Patience = 10;
 
-    /// <summary>For each replica and round. It bounds what a forged answer can cause.</summary>
+    /// <summary>
+    /// The most changes sent to one replica in a round. This bounds the traffic that a forged answer can cause.
+    /// </summary>
     private const int MaxChanges = 16;
 
     private readonly Recipient[] _recipients = [.. Enumerable.Range(0, replicas).Select(_ => new Recipient())];
@@ -33,13 +36,14 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
         }
     }
 
-    /// <summary>A successor has a new address too.</summary>
+    /// <summary>A replacement counts too, because it gives the successor a new address.</summary>
     private bool GaveThisAddress(MemberChange change) =>
         change.Principal == self.Value && (change.Kind == ChangeKind.Address || change.IsOfReplica);
 
     /// <summary>
-    /// Without a MAC, and so without vouching: the recipient verifies the signatures, and then tries the new address.
-    /// Each message names the last change, so that the recipient waits for that one before it follows any.
+    /// Sends changes without a MAC, and so without vouching for them: the recipient verifies the signatures, and then
+    /// tries the new address. Each message names the last of these changes, so that the recipient waits for it before
+    /// it follows any.
     /// </summary>
     private void Send(ReplicaId to, MemberChange[] changes)
     {
@@ -52,16 +56,21 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
     }
 
     /// <summary>
-    /// A pass sends a replica all changes after the one that it names. The pass goes on although the replica names no
-    /// later one, because only a change further on may confirm the others.
+    /// The progress of one recipient. A pass sends it all changes after the last one that it has named. The pass
+    /// continues even if it names no later one, because it may take a change further on to confirm the earlier ones.
     /// </summary>
     private sealed class Recipient
     {
-        /// <summary>The last change that it has named in this round; null if it has not answered.</summary>
+        /// <summary>
+        /// The number of the last change that the replica has named in this round; null if it has not answered.
+        /// </summary>
         private long? _named;
         private int _idleRounds;
 
-        /// <summary>What it had named when the last pass began, and how far that has come; null without one.</summary>
+        /// <summary>
+        /// The change that the replica had named when the last pass began, and the last change sent since; null without
+        /// a pass.
+        /// </summary>
         private (long After, long Through)? _pass;
 
         public void Hear(long number) => _named = Math.Max(_named ?? 0, number);
@@ -79,7 +88,8 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
                 (_idleRounds, _pass) = (0, null);
                 return [];
             }
-            // A replica that follows some changes forgets those that are not confirmed yet.
+            // Restart the pass if the replica has advanced: when it follows some changes, it forgets the unconfirmed
+            // rest.
             if (++_idleRounds == Patience || named > _pass?.After)
             {
                 _pass = (named, named);

@@ -25,7 +25,7 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
     /// <summary>For a rescue without the cluster file, which has no keys: decides which requests execute.</summary>
     public Predicate<RegistrationRequest>? AcceptsInstead { get; set; }
 
-    /// <summary>A request of a machine that joins, or that mounts once more.</summary>
+    /// <summary>Handles the request of a machine that joins, or that needs a further place for another mount.</summary>
     public void OnRequest(RegistrationRequest request)
     {
         if (!requests.MayWrite || request.Record.HasLapsed || !IsPossible(request)
@@ -66,7 +66,7 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
         DeadlineMicros = core.NowMicros + RetryMicros;
         if (changes.HasWork)
         {
-            // A replica has one request at a time, and clients must displace no change of the administrators.
+            // A replica has one request at a time, and a registration must not displace a change of the administrators.
             return null;
         }
         if (machine.Replies.Compare(core.RequesterOf(core.Id), 0, 0, _request.Counter) <= 0)
@@ -78,7 +78,9 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
 
     public bool Matches(ReadOnlySpan<byte> operation) => RegistrationRequest.Matches(operation);
 
-    /// <summary>Ignores the time, in which the replicas differ: an untimely request does nothing.</summary>
+    /// <summary>
+    /// Ignores the time, because the replicas' clocks differ. An untimely request is ordered, and does nothing.
+    /// </summary>
     public void Admit(in Request request, ReplicaId from)
     {
         if (ReadAuthorized(request) is null)
@@ -137,7 +139,7 @@ internal sealed class RegistrationOperation(ReplicaCore core, StateMachine machi
     private bool IsPossible(RegistrationRequest request) => machine.IsReady
         && machine.Replies.Version >= ProtocolFeatures.ReusedPlaces && request.IsPossibleIn(members.InForce);
 
-    /// <summary>By this replica's estimate of the time at which it would execute.</summary>
+    /// <summary>Judges by this replica's estimate of the time at which the request would execute.</summary>
     private bool IsTimely(RegistrationRequest request) =>
         machine.TryRead(_ => IsTimely(request, machine.ClockAt(core.Clock.Now.WallNanos)));
 

@@ -7,7 +7,7 @@ internal sealed class RegistryConfirmation(ReplicaCore core, StateMachine machin
     /// <summary>The last answer for each page: a flood of queries costs no signing.</summary>
     private readonly Dictionary<int, (ClientRegistry Of, byte[] Signed)> _pages = [];
 
-    /// <summary>Null until one is known to be durable.</summary>
+    /// <summary>The last registry that is known to be durable; null until there is one.</summary>
     private ClientRegistry? _confirmed;
 
     public void FollowState()

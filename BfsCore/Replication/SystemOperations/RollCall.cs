@@ -1,6 +1,6 @@
 namespace BfsCore.Replication;
 
-/// <summary>Which replicas have sent their status to one that was told to vote.</summary>
+/// <summary>Tracks which replicas have sent their status since an operator forced this replica to vote.</summary>
 internal sealed class RollCall(ReplicaId self, int n)
 {
     /// <summary>
@@ -14,7 +14,10 @@ internal sealed class RollCall(ReplicaId self, int n)
 
     public bool IsComplete => _heard == (1UL << n) - 1;
 
-    /// <summary>When the chain of changes last grew. A later change may still lead to a silent replica.</summary>
+    /// <summary>
+    /// When the known chain of changes last grew. A later change may still reveal the successor or new address of a
+    /// silent replica.
+    /// </summary>
     public long ChainGrewMicros { get; private set; }
 
     public void Start(long nowMicros) => _startMicros = nowMicros;
@@ -31,12 +34,13 @@ internal sealed class RollCall(ReplicaId self, int n)
     }
 
     /// <summary>
-    /// Whether changes that nobody vouches for may lead to a survivor. Anybody can present signed changes that were
-    /// never executed, so they must concern a silent replica, and retire none that has answered.
+    /// Whether unconfirmed changes may explain a replica's silence, by naming its successor or new address. Anybody can
+    /// present signed changes that were never executed. So they must concern a silent replica, and must not retire one
+    /// that has answered.
     /// </summary>
     public bool MayExplainSilence(IReadOnlyList<MemberChange> changes, long nowMicros)
     {
-        // A replica that recovers begins to listen later, without a start.
+        // A recovering replica begins to listen later, without a call of Start.
         _startMicros ??= nowMicros;
         return nowMicros - _startMicros >= PatienceMicros
             && changes.Any(change => (change.IsOfReplica || change.Kind == ChangeKind.Address) && !HasAnswered(change))
