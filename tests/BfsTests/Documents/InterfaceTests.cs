@@ -34,7 +34,7 @@ public sealed partial class InterfaceTests
         ("snapshot restore", SnapshotRowsJson.Default.RestoreRow),
         ("snapshot schedule", SnapshotRowsJson.Default.ScheduleRow),
         ("fsck, rescue", BfsReplica.Commands.ReportJsonContext.Default.ReportJson),
-        ("recoveries", RecoveryJson.Options.GetTypeInfo(typeof(RecoveryRecord))),
+        ("recoveries", RecoveryJson.Options.GetTypeInfo<RecoveryRecord>()),
     ];
 
     /// <summary>These commands build their JSON key by key, in these files of BfsClient/Commands.</summary>
