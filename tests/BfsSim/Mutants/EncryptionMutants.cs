@@ -105,7 +105,7 @@ internal static class EncryptionMutants
             Test = RandomTest,
         },
         new("pin", "a mount refuses what has taken a root's place", Pins, "BfsClient/Mount/Vfs/PinnedRoots.cs",
-            "_impostors.Add(file);", "")
+            "if (_impostors.Add(file))", "if (_impostors.Contains(file))")
         {
             Test = RandomTest,
         },
