@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text;
 
 namespace BfsClient.Mount.Vfs;
 
@@ -8,7 +7,6 @@ namespace BfsClient.Mount.Vfs;
 /// </summary>
 internal static class ProcessStatus
 {
-    private const int ReadBytes = 4096;
     private const ulong KillSignal = 1UL << (9 - 1);
 
     /// <summary>Supplementary groups.</summary>
@@ -73,11 +71,7 @@ internal static class ProcessStatus
     {
         try
         {
-            using Microsoft.Win32.SafeHandles.SafeFileHandle file =
-                File.OpenHandle(string.Create(CultureInfo.InvariantCulture, $"/proc/{pid}/status"));
-            Span<byte> buffer = stackalloc byte[ReadBytes];
-            int length = RandomAccess.Read(file, buffer, 0);
-            return Encoding.ASCII.GetString(buffer[..length]);
+            return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/proc/{pid}/status"));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

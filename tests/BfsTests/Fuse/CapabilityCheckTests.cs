@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.InteropServices;
 using BfsClient.Fuse;
 using BfsClient.Mount.Fuse;
@@ -88,6 +89,25 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
         Assert.Equal(Errno.EPERM, Ask(FuseOpcode.Unlink, FileHandle.Root, Name("own")));
         _has = new ProcessCapabilities(Capabilities.Fowner, s_everybody, s_everybody);
         Assert.Equal(Errno.Ok, Ask(FuseOpcode.Unlink, FileHandle.Root, Name("own")));
+    }
+
+    /// <summary>In /proc/PID/status, the groups come before the signals and the capabilities.</summary>
+    [Fact]
+    public void A_process_with_a_thousand_groups_has_its_capabilities()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root sets groups");
+        string groups = string.Join(',', Enumerable.Range(100_000, 1000));
+        using var process = Process.Start(new ProcessStartInfo("setpriv",
+            ["--groups", groups, "sh", "-c", "echo; read line"])
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+        })!;
+        using StreamWriter input = process.StandardInput;
+        Assert.Equal("", process.StandardOutput.ReadLine());
+
+        Assert.Equal(1000, ProcessStatus.Groups((uint)process.Id).Length);
+        Assert.True(ProcessStatus.CapabilitiesOf((uint)process.Id, 0).HasFlag(Capabilities.Fowner));
     }
 
     [Fact]
