@@ -12,7 +12,7 @@ internal sealed class RollCall(ReplicaId self, int n)
     private long? _startMicros;
     private long _highestChange;
 
-    public bool IsComplete => _heard == (1UL << n) - 1;
+    public bool IsComplete => _heard == ulong.MaxValue >> (64 - n);
 
     /// <summary>
     /// When the known chain of changes last grew. A later change may still reveal the successor or new address of a

@@ -15,6 +15,20 @@ public sealed class ComponentTests : IDisposable
     public void Dispose() => _lone.Dispose();
 
     [Theory]
+    [InlineData(4)]
+    [InlineData(Limits.MaxReplicas)]
+    public void A_roll_call_is_complete_once_all_replicas_have_answered(int n)
+    {
+        RollCall call = new(new ReplicaId(0), n);
+        for (int replica = 1; replica < n; replica++)
+        {
+            Assert.False(call.IsComplete);
+            call.NoteStatus(new ReplicaId(replica));
+        }
+        Assert.True(call.IsComplete);
+    }
+
+    [Theory]
     [InlineData(1, 1, 3, 2)]
     [InlineData(2, 2, 5, 3)]
     [InlineData(1, 0, 2, 1)]
