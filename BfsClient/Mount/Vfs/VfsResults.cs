@@ -15,7 +15,6 @@ internal readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes att
     public ulong NextCookie { get; } = nextCookie;
     public FileAttributes Attributes { get; } = attributes;
     public bool HasValidAttributes { get; } = settled;
-    public bool Settled => HasValidAttributes;
     public ReadOnlySpan<byte> Name { get; } = name;
 }
 
