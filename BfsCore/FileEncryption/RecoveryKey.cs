@@ -11,7 +11,6 @@ internal sealed class RecoveryKey(byte[] secret)
     private const int CheckBytes = 3;
     private const int Characters = (SecretBytes + CheckBytes) * 8 / 5;
     private const int GroupLength = 8;
-    private const string Base32 = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
     public ReadOnlySpan<byte> Secret => secret;
 
@@ -28,17 +27,12 @@ internal sealed class RecoveryKey(byte[] secret)
     {
         string digits = string.Concat(text.Where(c => c != '-' && !char.IsWhiteSpace(c))).ToUpperInvariant()
             .Replace('0', 'O').Replace('1', 'I').Replace('8', 'B');
-        if (digits.Length != Characters || !digits.All(Base32.Contains))
+        byte[] bytes = Base32.Decode(digits);
+        if (digits.Length != Characters || bytes.Length != SecretBytes + CheckBytes)
         {
             problem = $"that is not a recovery key, which has {Characters / GroupLength} groups of {GroupLength} "
                 + "letters and digits";
             return null;
-        }
-        byte[] bytes = new byte[SecretBytes + CheckBytes];
-        for (int bit = 0; bit < 8 * bytes.Length; bit++)
-        {
-            int digit = Base32.IndexOf(digits[bit / 5], StringComparison.Ordinal);
-            bytes[bit / 8] |= (byte)(((digit >> (4 - (bit % 5))) & 1) << (7 - (bit % 8)));
         }
         RecoveryKey key = new(bytes[..SecretBytes]);
         bool isIntact = bytes.AsSpan().SequenceEqual(key.WithCheck());
@@ -46,17 +40,8 @@ internal sealed class RecoveryKey(byte[] secret)
         return isIntact ? key : null;
     }
 
-    public string ToText()
-    {
-        byte[] bytes = WithCheck();
-        int[] digits = new int[Characters];
-        for (int bit = 0; bit < 8 * bytes.Length; bit++)
-        {
-            digits[bit / 5] |= ((bytes[bit / 8] >> (7 - (bit % 8))) & 1) << (4 - (bit % 5));
-        }
-        return string.Join('-', digits.Select(digit => Base32[digit]).Chunk(GroupLength)
-            .Select(group => new string(group)));
-    }
+    public string ToText() =>
+        string.Join('-', Base32.Encode(WithCheck()).Chunk(GroupLength).Select(group => new string(group)));
 
     public KeySigner CreatePair() => KeyDerivation.Pair(secret, "recovery"u8);
 

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
+using BfsCore.Crypto;
 
 namespace BfsClient.Commands.Terminal;
 
@@ -10,9 +11,7 @@ namespace BfsClient.Commands.Terminal;
 /// </summary>
 internal static class PastedText
 {
-    private const string Alphabet = "abcdefghijklmnopqrstuvwxyz234567";
     private const string Ignored = ">|\\\"'`\u200b\u00ad";
-    private const int BitsPerLetter = 5;
     private const int LengthBytes = 2;
     private const int ChecksumBytes = 4;
     private const int MaxInputChars = 1 << 20;
@@ -21,17 +20,7 @@ internal static class PastedText
     {
         byte[] framed = [0, 0, .. bytes, .. Checksum(bytes)];
         BinaryPrimitives.WriteUInt16LittleEndian(framed, checked((ushort)bytes.Length));
-        var text = new StringBuilder(prefix);
-        (int pending, int bits) = (0, 0);
-        foreach (byte next in framed)
-        {
-            for ((pending, bits) = ((pending << 8 | next) & 0xffff, bits + 8); bits >= BitsPerLetter;)
-            {
-                bits -= BitsPerLetter;
-                text.Append(Alphabet[pending >> bits & 31]);
-            }
-        }
-        return (bits == 0 ? text : text.Append(Alphabet[pending << (BitsPerLetter - bits) & 31])).ToString();
+        return prefix + Base32.Encode(framed).ToLowerInvariant();
     }
 
     public static bool Contains(string prefix, string text) =>
@@ -45,7 +34,7 @@ internal static class PastedText
         string problem = $"this is no {what}: one starts with {prefix}";
         foreach (string candidate in Compact(text).Split(prefix).Skip(1))
         {
-            byte[] framed = FromBase32(candidate);
+            byte[] framed = Base32.Decode(candidate.ToUpperInvariant());
             int end = LengthBytes + (framed.Length < LengthBytes ? 0 : BinaryPrimitives.ReadUInt16LittleEndian(framed));
             if (framed.Length < end + ChecksumBytes)
             {
@@ -89,23 +78,6 @@ internal static class PastedText
     private static string Compact(string text) => string.Concat(text
         .Where(c => !char.IsWhiteSpace(c) && !Ignored.Contains(c, StringComparison.Ordinal))
         .Select(char.ToLowerInvariant));
-
-    /// <summary>Decodes up to the first character that is not in the alphabet.</summary>
-    private static byte[] FromBase32(string text)
-    {
-        List<byte> bytes = [];
-        (int pending, int bits) = (0, 0);
-        foreach (int value in text.Select(c => Alphabet.IndexOf(c, StringComparison.Ordinal)).TakeWhile(v => v >= 0))
-        {
-            (pending, bits) = ((pending << BitsPerLetter | value) & 0xffff, bits + BitsPerLetter);
-            if (bits >= 8)
-            {
-                bits -= 8;
-                bytes.Add((byte)(pending >> bits));
-            }
-        }
-        return [.. bytes];
-    }
 
     private static byte[] Checksum(ReadOnlySpan<byte> bytes) => SHA256.HashData(bytes)[..ChecksumBytes];
 }
