@@ -93,9 +93,7 @@ internal sealed class LogEntry
     public bool Committed { get; private set; }
 
     /// <summary>Whether the primary has proposed another batch for this number before, in the same view.</summary>
-    public bool Anew => IsReproposal;
-
-    internal bool IsReproposal => (Flags & PrePrepareFlags.Anew) != 0;
+    public bool IsReproposal => (Flags & PrePrepareFlags.Anew) != 0;
 
     /// <summary>Those of the proposal in this view; none for a batch that the NEW-VIEW decided.</summary>
     internal PrePrepareFlags Flags { get; private set; }

@@ -59,7 +59,7 @@ internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatch
         {
             own.Resend(to);
         }
-        if (status.HasNewView && status.ViewChanges == (1UL << core.N) - 1)
+        if (status.HasNewView && status.ViewChanges == ulong.MaxValue >> (64 - core.N))
         {
             return;
         }
