@@ -22,8 +22,11 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     /// <summary>The most lookups that are remembered for a call; of a longer path, the last ones.</summary>
     private const int MaxFound = 64;
 
-    /// <summary>More lookups of one name in a row than this are taken for a program that polls it.</summary>
-    private const int MaxSameLookups = 32;
+    /// <summary>
+    /// More lookups of one name in a row than this are taken for a program that polls it. One call makes 41 for a
+    /// symbolic link to itself, before the kernel gives ELOOP.
+    /// </summary>
+    private const int MaxSameLookups = 48;
 
     /// <summary>All threads outside the relay's PID namespace: their chains cannot be told apart.</summary>
     private const uint UnknownThread = 0;

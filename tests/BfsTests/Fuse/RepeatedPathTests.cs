@@ -48,6 +48,20 @@ public sealed class RepeatedPathTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.TryOpen(_mount.LookUp(_project, "f")));
     }
 
+    /// <summary>The kernel follows 40 links before it gives ELOOP.</summary>
+    [Fact]
+    public void A_link_to_itself_gets_ESTALE_once_only()
+    {
+        _mount.MakeLinkElsewhere(_project, "former", "loop");
+        ulong link = _mount.LookUp(_project, "former");
+        _mount.RenameElsewhere(_project, "former", "loop");
+        Assert.Equal(Errno.ESTALE, _mount.Status(FuseOpcode.Readlink, link));
+        for (int followed = 0; followed < 40; followed++)
+        {
+            Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Readlink, _mount.LookUp(_project, "loop")));
+        }
+    }
+
     /// <summary>"src/deep/../.." in a working directory that another mount has renamed.</summary>
     [Fact]
     public void A_listing_of_the_parent_gets_ESTALE_once_only()
