@@ -287,8 +287,10 @@ internal sealed class PinnedRoots(IPinStore store, string confinement, Directory
 
     private async ValueTask PinAsync(Credentials cred, FileHandle root)
     {
-        Outcome<string> path = _located.TryGetValue(root, out Pin? pinned) ? pinned.Path
-            : await FindPathAsync(cred, root);
+        Pin? pinned = _located.GetValueOrDefault(root);
+        // A person may have accepted the root's absence before it came back. Then it is pinned anew.
+        UseStore(() => pinned = pinned is null || _unstored.Contains(pinned) ? pinned : store.Find(pinned.Path));
+        Outcome<string> path = pinned is not null ? pinned.Path : await FindPathAsync(cred, root);
         if (path.Error == Errno.ESTALE)
         {
             _unlocked.Remove(root);

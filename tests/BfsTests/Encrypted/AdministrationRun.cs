@@ -212,6 +212,9 @@ internal sealed class AdministrationRun : IDisposable
         _model.SetRoot(place, identity);
         _ledger.SetRecoveryKey(identity, recovery);
         _ledger.Grant(identity, machine.Mount.PublicKey);
+        // Whoever encrypts a directory gives up those that were at or below its path.
+        Array.ForEach([.. machine.Expected.Keys.Where(path => DriveModel.IsWithin(path, place))],
+            path => machine.Expected.Remove(path));
         machine.Expected[place] = identity;
         return Errno.Ok;
     }
@@ -223,6 +226,14 @@ internal sealed class AdministrationRun : IDisposable
         if (!machine.Expected.ContainsKey(place) && !found.Failed
             && machine.Mount.Describe(found.Value.Handle).Value is { Mark.IsRoot: true, IsUnlocked: true } seen)
         {
+            // The user accepts the new directory in place of those that the machine remembers there.
+            foreach (Pin earlier in machine.Pins.Read()
+                .Where(pin => pin.IsWithin(place[1..]) && (pin.Path != place[1..] || !pin.Names(seen.Mark))))
+            {
+                Note($"after accepting /{earlier.Path}");
+                machine.Pins.Remove(earlier.Path);
+                machine.Expected.Remove($"/{earlier.Path}");
+            }
             machine.Expected[place] = DriveAudit.IdentityOf(seen.Mark);
         }
         if (machine.Expected.Count == 0)
@@ -353,6 +364,12 @@ internal sealed class AdministrationRun : IDisposable
     {
         place = _random.Choose([.. machine.Pins.Read().Select(pin => $"/{pin.Path}").DefaultIfEmpty(place)]);
         Note($"as {place}");
+        if (machine.Pins.Find(place[1..]) is { } pin && _model.Roots.Any(root => root.Path == place)
+            && pin.IsContinuedBy(_audit.Keyrings[_model.IdentityAt(place)!].Keyring.Layout))
+        {
+            // The command refuses a directory that is in its place.
+            return Errno.EEXIST;
+        }
         machine.Pins.Remove(place[1..]);
         machine.Expected.Remove(place);
         return Errno.Ok;

@@ -86,6 +86,22 @@ public sealed class PinTests
     }
 
     [Fact]
+    public void A_root_that_returns_after_its_absence_was_accepted_is_pinned_again()
+    {
+        using EncryptedDrive drive = new();
+        KeyedMount mount = drive.Owner;
+        uint snapshot = drive.Drive.TakeSnapshot("before");
+        Assert.Equal(Errno.Ok, mount.Rmdir(FileHandle.Root, "private"));
+        drive.Pins.Remove("private");
+        Assert.Equal(Errno.Ok, drive.Restore(snapshot));
+        drive.Drive.Idle(2);
+
+        mount.Save(mount.HandleOf(FileHandle.Root, "private"), "secret", "text");
+
+        Assert.NotNull(drive.Pins.Find("private"));
+    }
+
+    [Fact]
     public void A_mount_that_cannot_store_a_pin_refuses_an_impostor_all_the_same()
     {
         using EncryptedDrive drive = new();
