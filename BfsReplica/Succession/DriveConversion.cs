@@ -45,6 +45,7 @@ internal sealed class DriveConversion(SuccessionOrder order, RescuedState old, P
         var service = new FileService(config);
         service.Open(first.Region);
         EndSessions(service, first);
+        service.Volume.Keyrings.Inherit();
         RecodeChunks(service.Volume, config, first);
         Digest root = first.Finish();
         foreach ((string target, int id) in targets.Zip(order.Own).Skip(1))

@@ -9,10 +9,11 @@ namespace BfsClient.Mount.Vfs;
 
 /// <summary>A live keyring, and the public keys of the cluster's clients that it names.</summary>
 /// <param name="Stamp">Of the request.</param>
-internal sealed record Grants(Keyring Keyring, byte[][] Clients, CacheStamp Stamp)
+/// <param name="InheritedKeys">How many of its keys an earlier cluster had, whose last grants may be unknown.</param>
+internal sealed record Grants(Keyring Keyring, byte[][] Clients, CacheStamp Stamp, int InheritedKeys)
 {
-    /// <summary>A client that has left the cluster knows the newest key.</summary>
-    public bool IsStale => Clients.Length < Keyring.Layout.Grants;
+    /// <summary>A client that is not in the cluster may know the newest key.</summary>
+    public bool IsStale => Clients.Length < Keyring.Layout.Grants || InheritedKeys >= Keyring.Layout.Keys;
 }
 
 /// <summary>
@@ -71,10 +72,11 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         {
             return Errno.EIO;
         }
+        int inheritedKeys = reader.U8();
         // Keep only clients that the keyring names, so that the replicas can omit a client but not add one.
         byte[][] clients = [.. reader.ToEnd().ToArray().Chunk(KeyringLayout.PointBytes)
             .DistinctBy(Convert.ToHexString).Where(client => keyring.Grants(client))];
-        return new Grants(keyring, clients, stamp.ForReply(result.IsLeased));
+        return new Grants(keyring, clients, stamp.ForReply(result.IsLeased), inheritedKeys);
     }
 
     /// <summary>Adds a key to a keyring, and makes the mount use it.</summary>
@@ -219,8 +221,8 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         if (root.ReportedSerial != grants.Keyring.Layout.Serial)
         {
             root.ReportedSerial = grants.Keyring.Layout.Serial;
-            warn($"a former client has the key of the encrypted directory with inode number {root.Handle.Inode}, and "
-                + $"this mount cannot start a new one ({status}). Writes there fail until its owner runs \"bfs "
+            warn($"a former client may have the key of the encrypted directory with inode number {root.Handle.Inode}, "
+                + $"and this mount cannot start a new one ({status}). Writes there fail until its owner runs \"bfs "
                 + "encryption rotate\"");
         }
         return status == Errno.EPERM ? Errno.ENOKEY : status;

@@ -20,6 +20,7 @@ internal sealed class GrantReads(Volume volume, Directory directories, HandleRes
             return Errno.ENODATA;
         }
         body.Name(keyring.Bytes);
+        body.U8(volume.Keyrings.InheritedKeysOf(volume.GetInode(number).Encryption));
         foreach (byte[] key in fingerprints.Of(caller.Clients!).KeysGrantedBy(keyring))
         {
             body.Bytes(key);

@@ -17,8 +17,10 @@ internal struct KeyringRecord
     public uint RemovedEpoch;
     public ushort KeyringBytes;
     public bool IsLive;
-    private readonly byte _unused;
-    private readonly uint _unusedToo;
+
+    /// <summary>How many keys it had when this cluster was founded on an earlier one's drive; otherwise 0.</summary>
+    public byte InheritedKeys;
+    private readonly uint _unused;
 
     public readonly bool IsOf(in EncryptionMark mark) => Identifier == mark.Keyring && Salt == mark.Salt;
 }
@@ -113,6 +115,7 @@ internal sealed class KeyringTable(Volume volume)
             files.HasOverflowed = true;
             return;
         }
+        byte inherited = InheritedKeysOf(mark);
         files.Count = Math.Max(Count, index + 1);
         files.Records.Change<KeyringRecord>(volume, index) = new KeyringRecord
         {
@@ -121,8 +124,37 @@ internal sealed class KeyringTable(Volume volume)
             Identifier = mark.Keyring,
             KeyringBytes = (ushort)keyring.Bytes.Length,
             IsLive = true,
+            InheritedKeys = inherited,
         };
         keyring.Bytes.CopyTo(files.Copies.Change<KeyringCopy>(volume, index));
+    }
+
+    /// <summary>
+    /// For a new cluster. Its state may be a backup, after which the old cluster has granted these keys to further
+    /// clients. A keyring without room for another key is left out, because it could take no more writes.
+    /// </summary>
+    public void Inherit()
+    {
+        for (int index = 0; index < Count; index++)
+        {
+            if (KeyringAt(index) is { IsWellFormed: true } keyring
+                && keyring.Keys + keyring.Grants < KeyringLayout.MaxEntries)
+            {
+                ChangeFiles().Records.Change<KeyringRecord>(volume, index).InheritedKeys = (byte)keyring.Keys;
+            }
+        }
+    }
+
+    /// <inheritdoc cref="KeyringRecord.InheritedKeys"/>
+    public byte InheritedKeysOf(in EncryptionMark mark)
+    {
+        byte most = 0;
+        for (int index = 0; index < Count; index++)
+        {
+            KeyringRecord record = this[index];
+            most = record.IsOf(mark) ? Math.Max(most, record.InheritedKeys) : most;
+        }
+        return most;
     }
 
     public void NoteRemoved(FileHandle root)

@@ -25,10 +25,10 @@ internal sealed class EncryptedDrive : IDisposable
     /// <param name="isWhole">The drive's root is encrypted instead.</param>
     public EncryptedDrive(bool delegates = false, int layout = ChunkedDrive.Pages,
         long sizeBytes = TestDrive.SmallBytes, bool isWhole = false, int seed = 0,
-        int? version = null)
+        int? version = null, bool canLosePower = true)
     {
         _seed = seed;
-        Drive = new(sizeBytes) { CanLosePower = true, CarriesBulk = true, DataFragments = layout };
+        Drive = new(sizeBytes) { CanLosePower = canLosePower, CarriesBulk = true, DataFragments = layout };
         Drive.Version = version ?? Drive.Version;
         _stores = new TestChunkStores(Drive);
         Owner = Mount(delegates, options => options with { Pins = Pins });

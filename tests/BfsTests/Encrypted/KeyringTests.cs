@@ -120,6 +120,23 @@ public sealed class KeyringTests
     }
 
     [Fact]
+    public void A_cluster_founded_on_a_backup_writes_under_no_key_that_was_granted_after_it()
+    {
+        using EncryptedDrive drive = new(canLosePower: false);
+        using SavedDrive backup = new(drive.Drive);
+        drive.MountWithGrant().Timed.Unmount();
+        drive.Owner.Timed.Unmount();
+        backup.FoundOn(drive.Drive);
+        KeyedMount mount = new(drive.Drive, drive.Owner.PublicKey, drive.Owner.Timed.MountAgain());
+        FileHandle top = mount.HandleOf(FileHandle.Root, "private");
+
+        mount.Save(top, "first", "text");
+        FileHandle file = mount.Save(top, "second", "text");
+
+        Assert.Equal((2, 2), (mount.KeyringOf(top).Layout.Keys, FileCipher.KeyOf(drive.StoredBlock(file, 0))));
+    }
+
+    [Fact]
     public void A_restore_refuses_a_snapshot_whose_keys_a_restore_of_version_9_has_lost()
     {
         using EncryptedDrive drive = new(version: 9);
