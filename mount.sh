@@ -138,10 +138,9 @@ case "$cluster" in "~" | "~/"*) cluster=$HOME${cluster#"~"} ;; esac
 
 if [ -n "$unmount" ]; then
   build_if_needed
-  find_dotnet || require_sdk
   arguments=(unmount "$mountpoint" --stop-started)
   [ -z "$cluster" ] || arguments+=(--cluster "$cluster")
-  exec dotnet "$BFS_DLL" "${arguments[@]}"
+  exec "$BFS_PROGRAM" "${arguments[@]}"
 fi
 
 if [ -z "$cluster" ]; then
@@ -155,7 +154,6 @@ cluster=$(cd "$cluster" && pwd -P)
 
 [ ! -e "$mountpoint" ] || [ -d "$mountpoint" ] || die "$mountpoint is not a directory"
 need_fuse
-find_dotnet || require_sdk
 build_if_needed
 [ -z "$data" ] || [ ! -e "$cluster/cluster.json" ] || check_data
 

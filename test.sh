@@ -19,6 +19,7 @@ It lists the slowest tests. The last line says "N passed, N failed"; the exit co
                          which builds only the test projects that contain that name
   --help                 this text
 
+Drives run native programs, except with --fast, or with BFS_JIT=1, which saves two minutes after an edit.
 BFS_TEST_FILES and BFS_TEST_FILE_BYTES make the work on mounted drives larger.
 CUT
 }
@@ -143,7 +144,7 @@ all_projects=(BfsMountedTests BfsBenchTests BfsTests BfsComparisonTests)
 filter="" name=""
 while [ $# -gt 0 ]; do
   case "$1" in
-    --fast) filter="Category!=Mounted&Category!=Slow&Category!=Long${filter:+&($filter)}" ;;
+    --fast) filter="Category!=Mounted&Category!=Slow&Category!=Long${filter:+&($filter)}"; use_jit ;;
     --long) export BFS_TEST_LONG=1 ;;
     --filter)
       [ $# -ge 2 ] || misused "--filter needs a value"
@@ -167,11 +168,12 @@ if [ "${#projects[@]}" = 0 ]; then
   printf 'no test has the name %s\n0 passed, 1 failed\n' "$name"
   exit 1
 fi
+[[ ${projects[*]} =~ Mounted|Bench ]] || use_jit
 
 require_sdk
 install_tools
 say "building ${projects[*]} ..."
-if ! output=$(build 2>&1); then
+if ! output=$({ build && build_native_if_needed; } 2>&1); then
   printf '%s\nthe build failed\n0 passed, 1 failed\n' "$output"
   exit 1
 fi
@@ -184,7 +186,7 @@ rings_were=$(cat "$rings" 2>/dev/null || true)
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 code=0
-# The tests start thousands of short-lived processes, which this spares from mapping all compiled code twice.
+# The runtime then compiles the tests' code faster, as it need not map it twice.
 export DOTNET_EnableWriteXorExecute=0
 # The default is below /run/user, which containers lack.
 export VSTEST_ARTIFACTS_BASE_DIRECTORY=$scratch

@@ -90,8 +90,7 @@ ip link set lo up
 ip address add 10.0.0.16/24 dev eth0
 ip link set eth0 up
 grep -m 1 "KernelPageSize: *16 kB" /proc/self/smaps
-# Without W^X the runtime generates code several times faster under emulation.
-export PATH=/opt:/bin HOME=/tmp BFS_HOME=/tmp/home DOTNET_EnableWriteXorExecute=0
+export PATH=/opt:/bin HOME=/tmp BFS_HOME=/tmp/home
 cd /tmp
 cp -a /given/home .
 mkdir drive
@@ -153,10 +152,9 @@ system=${XDG_CACHE_HOME:-$HOME/.cache}/bfs/arm64-system
 [ -e "$system/complete" ] || download_system
 packages_unless_given linux-arm64
 build_if_needed
-find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 
 export -f try boot make_initrd run_bfs set_watchdog say die
-export scratch system packages minutes BFS_DLL
+export scratch system packages minutes
 # Whatever the trial starts ends with its namespaces.
 unshare --mount --net --pid --fork --kill-child --mount-proc bash -euo pipefail -c try "$0"
 say "the package for arm64 mounts with 16 KB pages"

@@ -3,6 +3,18 @@
 
 BFS_DLL="$BFS_ROOT/BfsClient/bin/Release/net11.0/bfs.dll"
 BFS_STAMP="$BFS_ROOT/BfsClient/bin/Release/.built"
+
+# use_jit: from now on the bfs program is the build's own, which saves the native compiler's time while editing.
+use_jit() { export BFS_JIT=1 BFS_PROGRAM=${BFS_DLL%.dll}; }
+
+# Tests and benchmarks read BFS_PROGRAM too.
+if [ -n "${BFS_JIT:-}" ]; then
+  use_jit
+else
+  BFS_PROGRAM=$BFS_ROOT/BfsClient/bin/native/$("$BFS_ROOT/packaging/processor-level")/bfs
+  export BFS_PROGRAM
+fi
+
 BENCH_DLL="$BFS_ROOT/benchmarks/bin/Release/net11.0/bfs-bench.dll"
 BENCH_STAMP="$BFS_ROOT/benchmarks/bin/Release/.built"
 COMPARISON_DLL="$BFS_ROOT/benchmarks/Protocols/bin/Release/net11.0/bfs-comparison.dll"
@@ -149,8 +161,8 @@ END
 
 # build_is_fresh DLL STAMP: whether the binaries are newer than their sources (directories too: files may be gone).
 build_is_fresh() {
-  local sources=(BfsCore BfsReplica BfsClient packaging/monitoring
-    Directory.Build.props Directory.Build.targets Directory.Packages.props .editorconfig BannedSymbols.txt)
+  local sources=(BfsCore BfsReplica BfsClient packaging/monitoring packaging/native.props
+    Directory.Build.props Directory.Packages.props .editorconfig BannedSymbols.txt)
   case $1 in
     "$BENCH_DLL" | "$COMPARISON_DLL") sources+=(benchmarks BfsTestKit) ;;
     "$SIM_DLL") sources+=(tests/BfsSim BfsTestKit) ;;
@@ -183,8 +195,49 @@ build_unless_fresh() {
   printf 'done\n' >&2
 }
 
+# native_is_fresh: whether the native programs are newer than the assemblies that they are made of.
+native_is_fresh() {
+  [ -z "${BFS_JIT:-}" ] || return 0
+  [ -f "$BFS_PROGRAM" ] && [ -z "$(find "$BFS_ROOT"/Bfs{Client,Replica}/bin/Release/net11.0 -maxdepth 1 \
+    -iname 'bfs*.dll' -newer "$BFS_PROGRAM" -print -quit)" ]
+}
+
+# compile_natively PROJECT PROGRAM TARGET: from the last build's assemblies. What runs keeps the file that it has.
+compile_natively() {
+  local output level=${BFS_PROGRAM%/*}
+  output=$(cd "$BFS_ROOT" && run_sdk publish "$1" -c Release --no-build --nologo -v quiet -o "$1/obj/native" \
+    "-p:IlcInstructionSet=${level##*/}" 2>&1) || { printf 'failed\n%s\n' "$output" >&2; return 1; }
+  install -D "$BFS_ROOT/$1/obj/native/$2" "$3.new"
+}
+
+# build_native_if_needed: the native programs for this processor.
+build_native_if_needed() {
+  local replica=${BFS_PROGRAM%/*}/replica/BfsReplica other code=0
+  native_is_fresh && return 0
+  require_sdk
+  need_programs gcc:gcc objcopy:binutils >&2
+  [ -e /usr/include/stdio.h ] || install_packages libc6-dev >&2 || die "install the C library's development files"
+  printf 'compiling BFS for this processor ... ' >&2
+  exec 9>"$BFS_ROOT/BfsClient/obj/.build-lock"
+  flock 9
+  if ! native_is_fresh; then
+    compile_natively BfsReplica BfsReplica "$replica" 9>&- &
+    other=$!
+    compile_natively BfsClient bfs "$BFS_PROGRAM" 9>&- || code=1
+    wait "$other" && [ $code = 0 ] || exit 1
+    # bfs last: its time stands for both.
+    mv "$replica.new" "$replica"
+    mv "$BFS_PROGRAM.new" "$BFS_PROGRAM"
+  fi
+  exec 9>&-
+  printf 'done\n' >&2
+}
+
 # build_if_needed: the programs that run a drive.
-build_if_needed() { build_unless_fresh "$BFS_DLL" "$BFS_STAMP" scripts/run.slnf; }
+build_if_needed() {
+  build_unless_fresh "$BFS_DLL" "$BFS_STAMP" scripts/run.slnf
+  build_native_if_needed
+}
 
 # build_benchmarks_if_needed: these and the benchmarks.
 build_benchmarks_if_needed() {
@@ -207,7 +260,7 @@ build_soak_if_needed() {
 build_simulator_if_needed() { build_unless_fresh "$SIM_DLL" "$SIM_STAMP" tests/BfsSim/BfsSim.csproj; }
 
 # run_bfs ARGUMENTS...: the bfs command.
-run_bfs() { dotnet "$BFS_DLL" "$@"; }
+run_bfs() { "$BFS_PROGRAM" "$@"; }
 
 # now: the time in microseconds.
 now() { printf '%s' "${EPOCHREALTIME/./}"; }
@@ -216,7 +269,6 @@ now() { printf '%s' "${EPOCHREALTIME/./}"; }
 # when the script ends. Sets scratch, drive and BFS_HOME. A file named "end" in scratch tells background work to finish.
 throwaway_cluster() {
   build_if_needed
-  find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
   scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-$1-XXXXXX")")
   export BFS_HOME=$scratch/home
   drive=$scratch/drive

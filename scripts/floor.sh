@@ -61,11 +61,11 @@ command -v python3 >/dev/null || die "python3 is missing: install the package py
 
 # The processes that serve operations: replicas and the relay, without monitors and key holders.
 servers() {
-  pgrep -f -- "$scratch/.*BfsReplica.dll run" | while read -r pid; do
+  pgrep -f -- "$scratch/.*BfsReplica run" | while read -r pid; do
     tr '\0' ' ' <"/proc/$pid/cmdline" | grep -q -- ' run ' && echo "$pid"
   done
 }
-relay() { pgrep -f -- "bfs.dll relay .*$drive" | head -1; }
+relay() { pgrep -f -- "bfs relay .*$drive" | head -1; }
 
 # sleeps PID...: voluntary context switches of all their threads.
 sleeps() {
@@ -192,7 +192,6 @@ measure() {
 }
 
 build_if_needed
-find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-floor-XXXXXX")")
 export BFS_HOME=$scratch/home
 drive=$scratch/drive

@@ -116,6 +116,8 @@ cd "$BFS_ROOT"
 echo "Linux $(uname -r)"
 # Without W^X the runtime generates code several times faster here.
 export DOTNET_EnableWriteXorExecute=0
+# The native programs were made for the host's processor.
+export BFS_JIT=1
 command=(dotnet tests/BfsMountedTests/bin/Release/net11.0/BfsMountedTests.dll
   -noLogo -noColor -parallelMode none -reporter verbose -trait Category=Mounted "${filter[@]}")
 [ -z "$run" ] || command=(bash -c "$run")

@@ -67,7 +67,6 @@ if [ -z "${BFS_TRIAL_DIRECTORY:-}" ]; then
   exit
 fi
 
-find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 trap 'exit 130' INT TERM
 scratch=$BFS_TRIAL_DIRECTORY
 drive=$scratch/drive
@@ -118,7 +117,7 @@ view() { run_bfs status --json | tr -d ' \n' | grep -o '"view":[0-9]*' | cut -d:
 # A new mount has nothing in its cache.
 remount() {
   ! mountpoint -q "$drive" || run_bfs unmount "$drive" >/dev/null
-  on $mount_host dotnet "$BFS_DLL" mount "$drive" >/dev/null
+  on $mount_host "$BFS_PROGRAM" mount "$drive" >/dev/null
 }
 
 # make_data BYTES
@@ -222,13 +221,13 @@ run_case() {
       ;;
     catch-up)
       make_data $link_bytes
-      on $backup dotnet "$BFS_DLL" replica stop $backup --force >/dev/null
+      on $backup "$BFS_PROGRAM" replica stop $backup --force >/dev/null
       write_file
       # More batches than the log holds, so that the state has to be fetched.
       dd if=/dev/zero of="$drive/batches" bs=1 count=1000 oflag=sync status=none
       slow_up $backup
       slow_down $backup
-      on $backup dotnet "$BFS_DLL" replica start $backup >/dev/null
+      on $backup "$BFS_PROGRAM" replica start $backup >/dev/null
       measure "$1" 1 catch_up
       ;;
     locks)
@@ -248,7 +247,7 @@ mkdir "$drive"
 run_bfs cluster init --size 2G --data "$data" --host 10.77.0.1,10.77.0.2,10.77.0.3,10.77.0.4 >/dev/null
 set_watchdog 0
 for replica in 0 1 2 3; do
-  on $replica dotnet "$BFS_DLL" replica start $replica >/dev/null
+  on $replica "$BFS_PROGRAM" replica start $replica >/dev/null
 done
 remount
 

@@ -35,9 +35,8 @@ package_debian() {
   maintainer=$(sed -n '0,/^ -- /s/^ -- \(.*>\).*/\1/p' "$files/changelog")
   sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@MAINTAINER@/$maintainer/
     s/@KIB@/$(du -sk --apparent-size "$root/usr" | cut -f 1)/" "$files/control" >"$root/DEBIAN/control"
-  for script in "$root"/DEBIAN/{preinst,postinst,prerm,postrm}; do
-    sed "s/@RUNTIME@/$(ls "$root/usr/lib/bfs/shared/Microsoft.NETCore.App")/" "$files/maintainer-script" >"$script"
-    chmod 755 "$script"
+  for script in postinst prerm; do
+    install "$files/maintainer-script" "$root/DEBIAN/$script"
   done
   install -m 644 "$files/triggers" "$root/DEBIAN/"
   (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)

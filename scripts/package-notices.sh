@@ -4,7 +4,7 @@
 shipped_packages() {
   local cache
   cache=$(dotnet nuget locals global-packages --list | sed 's/^[^ ]* //')
-  find "$@" -name '*.deps.json' -not -path '*/shared/*' -exec sed -En \
+  find "$@" -name '*.deps.json' -exec sed -En \
     's/^ *"path": "(.*)",?$/\1/p; s/^ *"runtimepack\.(.*\/.*)": \{$/\L\1/p' {} + | sort -u | sed "s|^|${cache%/}/|"
 }
 

@@ -14,9 +14,9 @@ Usage: scripts/package-trial.sh [--packages DIR] [--released FILE] [--user NAME]
 
 Checks the tarball, the Debian package and the .NET tool for this machine; as root, on Debian or Ubuntu:
 
-  - lintian, licence notices, the manual page, completion in three shells, and the glibc that the launcher needs;
+  - lintian, licence notices, the manual page, completion in three shells, and the glibc that the programs need;
   - installing, upgrading and removing beside Debian's own package bfs, in a temporary root;
-  - upgrading the earlier release while its replicas and its mount run;
+  - opening a drive of the earlier release after an upgrade;
   - with the project's directory hidden, each of them makes a cluster, mounts its drive and copies files.
 
   --packages DIR   what scripts/package.sh has made (default: it makes them now)
@@ -32,12 +32,9 @@ expect() { [ "$2" = "$3" ] || die "$1: expected '$2', found '$3'"; }
 # newest_glibc FILE...: the highest version of glibc that these programs and libraries ask for.
 newest_glibc() { objdump -p "$@" | grep -o 'GLIBC_[0-9.]*' | sort -V | tail -n 1; }
 
-check_launcher() {
-  local launcher runtime
-  launcher=$(newest_glibc "$scratch/tarball/dotnet")
-  runtime=$(newest_glibc "$scratch"/tarball/libhostfxr.so "$scratch"/tarball/shared/*/*/*.so)
-  say "the launcher needs $launcher, the runtime $runtime"
-  expect "the newest glibc" "$runtime" "$(printf '%s\n' "$launcher" "$runtime" | sort -V | tail -n 1)"
+check_glibc() {
+  expect "the newest glibc" "GLIBC_$(dpkg-deb -f "$deb" Depends | sed 's/.*libc6 (>= \([0-9.]*\).*/\1/')" \
+    "$(newest_glibc "$scratch"/tarball/*/{bfs,replica/BfsReplica})"
 }
 
 # check_notices NOTICES FOLDER: each library there is ours, or a file of a NuGet package that the notices name.
@@ -129,21 +126,23 @@ check_coexistence() {
   step bfs-drive --install "$deb"
 }
 
-# upgrade_while_running: the earlier release has another runtime, which its processes need until they end.
-upgrade_while_running() {
+# upgrade: stop all, install, start.
+upgrade() {
   local bfs=$root/usr/lib/bfs/bfs drive=$scratch/upgraded
   local -x BFS_HOME=$scratch/upgraded.home
-  say "upgrading while the earlier release runs"
+  say "upgrading a drive of the earlier release"
   ip link set lo up
   mkdir "$drive"
   step bfs-drive --install "$released"
   "$bfs" cluster init --size 256M >/dev/null
   "$bfs" cluster start
   "$bfs" mount "$drive"
-  # apt may unpack many packages before it configures any.
-  dpkg --root "$root" --log /dev/null --force-script-chrootless --unpack "$deb" >/dev/null
   cp -r "$BFS_ROOT/docs" "$drive/"
-  step bfs-drive --configure bfs-drive
+  "$bfs" unmount "$drive"
+  "$bfs" cluster stop
+  step bfs-drive --install "$deb"
+  "$bfs" cluster start
+  "$bfs" mount "$drive"
   "$bfs" recover 1
   diff -r "$BFS_ROOT/docs" "$drive/docs"
   "$bfs" unmount "$drive"
@@ -202,15 +201,15 @@ mkdir "$scratch/tarball"
 tar -xzf "$packages"/bfs-*-"$rid".tar.gz -C "$scratch/tarball" --strip-components 1
 check_coexistence
 # Its processes and its mount end with these namespaces.
-export -f upgrade_while_running step expect say die
+export -f upgrade step expect say die
 export root deb released scratch BFS_ROOT
-timeout 600 unshare --mount --net --pid --fork --kill-child --mount-proc bash -euo pipefail -c upgrade_while_running
+timeout 600 unshare --mount --net --pid --fork --kill-child --mount-proc bash -euo pipefail -c upgrade
 dotnet tool install bfs-drive --tool-path "$scratch/tool" --source "$packages" >/dev/null
 chmod -R go=u-w "$scratch"/{tarball,deb,tool}
 
 say "running lintian"
 lintian --allow-root --no-override --fail-on error "$deb" || die "lintian has found errors"
-check_launcher
+check_glibc
 say "checking notices, manual pages and completion"
 check_notices "$scratch/tarball/THIRD-PARTY-NOTICES" "$scratch/tarball"
 check_notices "$root/usr/share/doc/bfs-drive/THIRD-PARTY-NOTICES" "$root"
@@ -236,7 +235,7 @@ unshare --mount bash -euo pipefail -c '
   mknod -m 666 "$BFS_ROOT/fuse" c 10 229
   mount --bind "$BFS_ROOT/fuse" /dev/fuse
   try tool "$scratch/tool/bfs"
-  # The others bring a runtime.
+  # The others need no .NET.
   mount -t tmpfs none "$(dirname "$(readlink -f "$(command -v dotnet)")")"
   try tarball "$scratch/tarball/bfs"
   try deb "$scratch/deb/usr/bin/bfs"'

@@ -14,7 +14,7 @@ Usage: scripts/package.sh [--output DIR] [PACKAGE...]
 
 Makes packages of the present source, in Release:
 
-  linux-x64        the bfs command and the replicas, with the .NET runtime: a tarball and a Debian package
+  linux-x64        the bfs command and the replicas as native programs: a tarball and a Debian package
   linux-arm64      the same for the other processor
   tool             the same as a .NET tool, for machines that have .NET
   win-x64          the client for Windows: a folder with bfs.exe and all that it needs, .NET too
@@ -33,7 +33,7 @@ build_quietly() {
   local message=$1
   shift
   # The same paths are in programs and symbols wherever they are built.
-  run_sdk "$@" -c Release --nologo -v quiet -p:RunAnalyzers=false -p:CompileAhead=false \
+  run_sdk "$@" -c Release --nologo -v quiet -p:RunAnalyzers=false \
     --artifacts-path "$build" "-p:Version=$version" "-p:PathMap=$BFS_ROOT=/bfs%2C$build=/build" \
     >"$build/log" 2>&1 || { cat "$build/log"; die "$message"; }
 }
@@ -44,7 +44,7 @@ package_windows() {
   rm -rf -- "$folder"
   say "publishing $folder"
   build_quietly "bfs.exe cannot be built" publish "$BFS_ROOT/BfsClient" -r win-x64 --self-contained -o "$folder" \
-    -p:DebugType=none
+    -p:DebugType=none -p:PublishAot=false
   cp "$BFS_ROOT/LICENSE" "$folder/"
   shipped_packages "$folder" | notices >"$folder/THIRD-PARTY-NOTICES.txt"
   # Without the links to pages that are not there.
@@ -88,8 +88,8 @@ for package in "${packages[@]}"; do
   build=$scratch/$package
   mkdir "$build"
   case "$package" in
-    linux-x64) package_linux amd64 linux-x64 x86_64-linux-gnu ;;
-    linux-arm64) package_linux arm64 linux-arm64 aarch64-linux-gnu ;;
+    linux-x64) package_linux amd64 linux-x64 x86_64-linux-gnu x86-64-v{2,3,4} ;;
+    linux-arm64) package_linux arm64 linux-arm64 aarch64-linux-gnu armv8-a ;;
     tool) package_tool ;;
     win-x64) package_windows ;;
     library) package_library ;;

@@ -23,10 +23,11 @@ CUT
 
 # on HOST CLUSTER COMMAND...: a host's directory for a cluster is HOST.CLUSTER. The laptop keeps one for both.
 on() {
-  local program=$BFS_DLL directory=$PWD/$1.$2
+  local program=$BFS_PROGRAM directory=$PWD/$1.$2 runtime=()
   [ "$2" = new ] || program=$earlier
   [ "$1" != laptop ] || directory=$PWD/laptop
-  BFS_HOME=$directory BFS_TEST_FAULTS=1 nsenter --net="$1.net" dotnet "$program" "${@:3}"
+  [[ $program != *.dll ]] || runtime=(dotnet)
+  BFS_HOME=$directory BFS_TEST_FAULTS=1 nsenter --net="$1.net" "${runtime[@]}" "$program" "${@:3}"
 }
 
 invitation() { until grep -so 'bfs-invitation-[a-z0-9]*' said; do kill -0 "$creator"; sleep 0.1; done; }
@@ -53,7 +54,7 @@ decide() {
 describe() {
   local frozen=%i
   # Mounts of earlier releases derive other inode numbers for the files in .snapshots.
-  [ "$earlier" = "$BFS_DLL" ] || frozen=-
+  [ "$earlier" = "$BFS_PROGRAM" ] || frozen=-
   (cd drive && find . -mindepth 1 -printf '%i %y %m %U %n %T@ %p\n' | sort -k7 &&
     find .snapshots/* -mindepth 1 -printf "$frozen %y %m %U %n %T@ %p\n" | sort -k7 &&
     find . .snapshots/* -type f -exec sha256sum {} + | sort -k2)
@@ -84,7 +85,7 @@ fill() {
 planned_stop() {
   local host
   on laptop old unmount "$PWD/drive" >/dev/null
-  [ "$earlier" != "$BFS_DLL" ] || decide cluster seal
+  [ "$earlier" != "$BFS_PROGRAM" ] || decide cluster seal
   on a old status --wait 60 >/dev/null
   for host; do on "$host" old cluster stop --force >/dev/null; done
 }
@@ -129,7 +130,7 @@ disaster() {
 
 grow() {
   local coded=(--data coded)
-  [ "$earlier" = "$BFS_DLL" ] || coded=()
+  [ "$earlier" = "$BFS_PROGRAM" ] || coded=()
   found old 'a b c d' --size 256M "${coded[@]}"
   fill
   planned_stop a b c d
@@ -166,12 +167,12 @@ if [ "${1:-}" = --inside ]; then
   exit
 fi
 
-earlier=$BFS_DLL
+earlier=$BFS_PROGRAM
 if [ "${1:-}" = --earlier ] && [ -f "${2:-}" ]; then earlier=$(readlink -f "$2"); shift 2; fi
 [ $# -gt 0 ] || set -- disaster grow harden
 for scenario; do [[ $scenario =~ ^(disaster|grow|harden)$ ]] || { usage >&2; exit 2; }; done
 [ "$(id -u)" = 0 ] || die "network namespaces need root"
-[ -f "$BFS_DLL" ] || die "build first: ./bfs --version"
+[ -f "$BFS_PROGRAM" ] || die "build first: ./bfs --version"
 find_dotnet || die "dotnet is not found; install the .NET 11 SDK"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
 
 namespace BfsBench;
 
@@ -109,7 +110,8 @@ internal sealed class DriveOverHosts : IDisposable
     /// <summary>The command on one of the hosts; its output.</summary>
     public string Bfs(int host, params string[] arguments)
     {
-        ProcessStartInfo start = Network.On(host, "dotnet", [_program, .. arguments]);
+        string[] command = [.. ProgramFile.Command(_program), .. arguments];
+        ProcessStartInfo start = Network.On(host, command[0], command[1..]);
         start.Environment["BFS_HOME"] = _scratch.In("home");
         return ChildProgram.Run(start);
     }

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
 
 namespace BfsBench;
@@ -166,7 +167,8 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     /// <summary>A bfs command for the cluster in a directory.</summary>
     public static ProcessStartInfo CommandFor(string home, string program, string[] arguments)
     {
-        ProcessStartInfo start = ChildProgram.Detached("dotnet", [program, .. arguments]);
+        string[] command = [.. ProgramFile.Command(program), .. arguments];
+        ProcessStartInfo start = ChildProgram.Detached(command[0], command[1..]);
         start.Environment["BFS_HOME"] = home;
         return start;
     }

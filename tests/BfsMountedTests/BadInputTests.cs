@@ -137,7 +137,7 @@ public sealed class BadInputTests : ClusterTest
             user.WaitForExit();
         }
         // Called from within the drive, the command itself is no user.
-        Cluster.Work(drive, $"exec dotnet '{ClusterFixture.Program}' unmount '{drive}'");
+        Cluster.Work(drive, $"exec '{ClusterFixture.Program}' unmount '{drive}'");
         NoRelayBut(0);
     }
 

@@ -179,7 +179,7 @@ public sealed class ChunkTests(ChunkTests.Shared shared) : IClassFixture<ChunkTe
     /// <summary>The cluster of this class's tests. It starts at its first use.</summary>
     public sealed class Shared : IDisposable
     {
-        private readonly ClusterFixture _cluster = new() { TakesFaults = true, RunsCommandsInProcess = true };
+        private readonly ClusterFixture _cluster = new() { TakesFaults = true };
         private readonly Lazy<ClusterFixture> _started;
 
         public Shared() =>

@@ -21,7 +21,7 @@ public abstract class ClusterTest : IDisposable
     private protected ClusterTest(bool takesFaults = false) => _takesFaults = takesFaults;
 
     private protected ClusterFixture Cluster =>
-        _borrowed ?? (_own ??= new ClusterFixture { TakesFaults = _takesFaults, RunsCommandsInProcess = true });
+        _borrowed ?? (_own ??= new ClusterFixture { TakesFaults = _takesFaults });
 
     private protected string RelayLog => File.ReadAllText(Path.Combine(Cluster.Files.Clients, "relay.log"));
 

@@ -77,7 +77,7 @@ public sealed class CrashOnlyTests : ClusterTest
 
         Cluster.Work(Cluster.PathOf(""), $"""
             rm survivor/state.cluster.json
-            dotnet '{ClusterFixture.Program}' rescue survivor --output drive.tar
+            '{ClusterFixture.Program}' rescue survivor --output drive.tar
             tar -xOf drive.tar --wildcards '*numbers' | cmp - <(seq 100000)
             """);
     }

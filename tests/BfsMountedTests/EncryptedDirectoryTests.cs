@@ -20,14 +20,14 @@ public sealed class EncryptedDirectoryTests : ClusterTest
         Assert.Contains("Required key not available", Cluster.Work(seen, "touch new || true"));
         Assert.Contains("no client", Cluster.Bfs("encryption", "grant", top, "nobody").Error);
         Assert.Contains("needs --fingerprint",
-            Cluster.Work(top, $"dotnet {ClusterFixture.Program} encryption grant . {other} < /dev/null || true"));
+            Cluster.Work(top, $"{ClusterFixture.Program} encryption grant . {other} < /dev/null || true"));
         Cluster.Grant(top, other);
         Cluster.Work(seen, "seq 3000 | cmp - list");
 
         Bfs("encryption", "revoke", top, other);
         Bfs("rewrite", top);
         Assert.Matches("^C[-_0-9A-Za-z]{64}\n$", Cluster.Work(seen, "ls"));
-        Cluster.Work(seen, $"echo {recoveryKey} | dotnet {ClusterFixture.Program} encryption unlock .");
+        Cluster.Work(seen, $"echo {recoveryKey} | {ClusterFixture.Program} encryption unlock .");
         Cluster.Work(seen, "seq 3000 | cmp - list; rm list");
 
         Assert.Contains("below the encrypted directory /private",

@@ -127,7 +127,7 @@ public sealed partial class GuardedCommandTests : ClusterTest
         Refused("has signed already", Home, $"sign --yes {revoke}");
         Assert.False(Members.Clients.Single(c => c.Name == "laptop").IsRevoked);
         string piped = $"fold -w 60 <<< 'please: {revoke}' | sed 's/^/> /' "
-            + $"| dotnet {ClusterFixture.Program} sign --cluster {ben}";
+            + $"| {ClusterFixture.Program} sign --cluster {ben}";
         string said = Cluster.Work("/", $"! {piped} 2>&1 && {piped} --yes");
         Assert.All(["revoke client 1032 \"laptop\"", "signed by administrator: 1 of 2", "nothing was signed",
             "may do nothing any more"],

@@ -9,7 +9,7 @@ public sealed class JoinOverHostsTests : IDisposable
     /// <summary>Only printed lines pass between the hosts, and each runs at most two commands.</summary>
     private const string Script = """
         netns=$1 program=$2
-        bfs_on() { nsenter --net="$1.net" dotnet "$program" "${@:2}" --cluster "$PWD/$1" | tee "$1.out"; }
+        bfs_on() { nsenter --net="$1.net" "$program" "${@:2}" --cluster "$PWD/$1" | tee "$1.out"; }
         invitation() { until grep -so 'bfs-invitation-[a-z0-9]*' a.out; do sleep 0.1; done; }
 
         "$netns" switch

@@ -106,7 +106,7 @@ public sealed class JoinTests : ClusterTest
 
     private Process Launch(string machine, params string[] arguments)
     {
-        _founders.Add(Cluster.Launch("dotnet", [ClusterFixture.Program, .. arguments, "--cluster", Of(machine).Path]));
+        _founders.Add(Cluster.Launch(ClusterFixture.Program, [.. arguments, "--cluster", Of(machine).Path]));
         return _founders[^1];
     }
 

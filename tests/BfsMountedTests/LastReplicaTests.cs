@@ -55,7 +55,7 @@ public sealed class LastReplicaTests : ClusterTest
 
     private string Extract(string options) => Cluster.Work(Cluster.PathOf(""), $"""
         rm -rf restored drive.tar; mkdir restored
-        dotnet '{ClusterFixture.Program}' rescue survivor --output drive.tar {options} >report 2>&1 || cat report
+        '{ClusterFixture.Program}' rescue survivor --output drive.tar {options} >report 2>&1 || cat report
         tar -xpf drive.tar --numeric-owner --xattrs --xattrs-include='*' --warning=no-timestamp -C restored
         cd restored
         {Describe}

@@ -76,7 +76,7 @@ public sealed class MemberChangeTests : ClusterTest
     {
         int port = Cluster.Config.Replicas[id].Port;
         Cluster.Work("/", $$"""
-            replica={{Cluster.PidOf(id)}} bfs='dotnet {{ClusterFixture.Program}}'
+            replica={{Cluster.PidOf(id)}} bfs='{{ClusterFixture.Program}}'
             kill -STOP $replica
             $bfs replica replace {{id}} --host localhost --port {{port + 50}} &
             until grep -q '^ShdPnd:.*4000$' /proc/$replica/status; do sleep 0.05; done # SIGTERM

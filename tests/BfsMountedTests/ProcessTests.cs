@@ -46,7 +46,7 @@ public sealed class ProcessTests : ClusterTest
     {
         Cluster.Start("--size", "64M", "--no-rep");
         var only = new ReplicaId(0);
-        CommandResult Stop() => Cluster.Run("setsid", "--wait", "unshare", "--pid", "--fork", "--mount-proc", "dotnet",
+        CommandResult Stop() => Cluster.Run("setsid", "--wait", "unshare", "--pid", "--fork", "--mount-proc",
             ClusterFixture.Program, "replica", "stop", "0");
         Stop().Succeeded();
         Assert.Null(Cluster.PidOf(0));
@@ -103,7 +103,7 @@ public sealed class ProcessTests : ClusterTest
         // The monitor sees the exit when the last writer has closed the replica's output.
         using var output = new FileStream($"/proc/{killed}/fd/1", FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         ClusterFixture.Kill(killed);
-        using Process start = Cluster.Launch("dotnet", ClusterFixture.Program, "cluster", "start");
+        using Process start = Cluster.Launch(ClusterFixture.Program, "cluster", "start");
         start.WaitForExit(TimeSpan.FromSeconds(3));
         output.Close();
         string errors = start.StandardError.ReadToEnd();
@@ -165,22 +165,23 @@ public sealed class ProcessTests : ClusterTest
     public void A_program_that_was_tampered_with_is_not_run()
     {
         Borrow();
-        var program = new InstalledProgram(Cluster.Files, s_victim);
+        var program = new InstalledProgram(Cluster.Files, s_victim, ClusterFixture.ReplicaFile);
         ClusterFixture.Kill(Replica!.Value);
         File.Copy(program.ProgramEntry, Cluster.PathOf("right"));
         File.Delete(program.ProgramEntry);
         File.WriteAllText(program.ProgramEntry, "a Trojan horse");
         string output = Bfs("replica", "start", "2");
-        Assert.Contains("program file BfsReplica.dll of replica 2 is not the installed one (changed): it was restored",
+        string name = ClusterFixture.ReplicaFile;
+        Assert.Contains($"program file {name} of replica 2 is not the installed one (changed): it was restored",
             output);
         Assert.Contains("is not the installed one", Log);
         Assert.Equal(File.ReadAllBytes(Cluster.PathOf("right")), File.ReadAllBytes(program.ProgramEntry));
         RecoveryRecord record = Assert.Single(Records);
         Assert.Equal(("start", "repaired"), (record.Cause, record.Outcome));
         TamperedFile file = Assert.Single(record.ProgramFiles);
-        Assert.Equal(("BfsReplica.dll", "changed", "a Trojan horse"),
+        Assert.Equal((name, "changed", "a Trojan horse"),
             (file.Name, file.Problem, File.ReadAllText(file.SavedAs!)));
-        Assert.Contains("BfsReplica.dll changed", Bfs("recoveries"));
+        Assert.Contains($"{name} changed", Bfs("recoveries"));
     }
 
     [Fact]
@@ -188,15 +189,16 @@ public sealed class ProcessTests : ClusterTest
     public void A_newer_program_is_installed_when_a_stopped_replica_is_started()
     {
         Borrow();
-        var program = new InstalledProgram(Cluster.Files, s_victim);
+        var program = new InstalledProgram(Cluster.Files, s_victim, ClusterFixture.ReplicaFile);
         string newer = Cluster.PathOf("newer");
         Cluster.Work("/", $"cp -r '{program.MonitorDirectory}' '{newer}'; rm '{newer}/manifest.sha256'; chmod u+w "
-            + $"'{newer}'/*; echo >> '{newer}/BfsReplica.deps.json'");
+            + $"'{newer}'/*; echo {{}} > '{newer}/settings.json'");
         Bfs("replica", "stop", "2");
         string output = Cluster.Work("/",
             $"BFS_HOME='{Cluster.Home}' BFS_REPLICA='{newer}' '{Repository.Root}/bfs' replica start 2");
         Assert.Contains("replica 2: a newer version of the program is installed", output);
-        Assert.Equal(ProgramManifest.Of(newer).Digest, ProgramManifest.TryRead(program.ManifestFile)!.Digest);
+        Assert.Equal(ProgramManifest.Of(newer, ClusterFixture.ReplicaFile).Digest,
+            ProgramManifest.TryRead(program.ManifestFile)!.Digest);
         // It is no tampering.
         Assert.Empty(Records);
         Assert.Contains("manifest.sha256: OK", Cluster.Work(program.MonitorDirectory, "sha256sum --quiet -c "

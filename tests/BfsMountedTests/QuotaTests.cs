@@ -193,7 +193,7 @@ public sealed class QuotaTests : ClusterTest
         Refused("do not nest", "set", _drive, "--files", "10");
         // The capability lets the user start the program from a checkout that only root can read.
         string asUser = Work($"{AsUser} --inh-caps +dac_override --ambient-caps +dac_override "
-            + $"dotnet '{ClusterFixture.Program}' quota set home --files 5 || true");
+            + $"'{ClusterFixture.Program}' quota set home --files 5 || true");
         Assert.Contains("only root sets limits", asUser);
     }
 }

@@ -194,10 +194,10 @@ public sealed class RecoveryTests() : ClusterTest(takesFaults: true)
     public void A_program_that_was_replaced_under_the_running_replica_is_restored()
     {
         Borrow();
-        var program = new InstalledProgram(Cluster.Files, new ReplicaId(1));
+        var program = new InstalledProgram(Cluster.Files, new ReplicaId(1), ClusterFixture.ReplicaFile);
         File.Delete(program.ProgramEntry);
         File.WriteAllText(program.ProgramEntry, "a Trojan horse");
-        Assert.Contains("BfsReplica.dll", Recover(1));
+        Assert.Contains(ClusterFixture.ReplicaFile, Recover(1));
         Assert.Equal("a Trojan horse",
             File.ReadAllText(Assert.Single(Assert.Single(Records(1)).ProgramFiles).SavedAs!));
     }

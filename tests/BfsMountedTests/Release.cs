@@ -24,7 +24,7 @@ internal static class Release
             set -euo pipefail
             cached=${XDG_CACHE_HOME:-$HOME/.cache}/bfs-releases/$1
             if [ ! -d "$cached" ]; then
-              unset DOTNET_TC_CallCountingDelayMs; BFS_ROOT=$0; . "$0/scripts/common.sh"
+              BFS_ROOT=$0; . "$0/scripts/common.sh"
               unpack_release $1 "$2"; cd "$2"
               run_sdk build scripts/run.slnf -c Release -v quiet -nodeReuse:false \
                 -p:CompileAhead=false -p:GenerateDocumentationFile=false -p:DebugType=none -p:NuGetAudit=false >&2

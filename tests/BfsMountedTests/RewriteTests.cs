@@ -49,7 +49,7 @@ public sealed class RewriteTests : ClusterTest
     private void RequireThatNamesNeedNotBeUtf8(string drive)
     {
         string said = Cluster.Work(drive, $$"""
-            bfs() { dotnet '{{ClusterFixture.Program}}' "$@" 2>&1; }
+            bfs() { '{{ClusterFixture.Program}}' "$@" 2>&1; }
             mkdir legacy; cd legacy; mkdir $'\340' $'\341'
             for name in *; do head -c 1M /dev/urandom > "$name/file"; sync "$name/file"; done
             mkdir $'\342'; bfs encryption enable $'\342'

@@ -19,7 +19,7 @@ public sealed class RingTests : ClusterTest
     {
         string drive = Mount();
         string plain = Cluster.Mount("plain", "-o", "nouring"), bound = Cluster.NewMountPoint("bound");
-        Cluster.Work("/", $"taskset -c 0 dotnet {ClusterFixture.Program} mount {bound}");
+        Cluster.Work("/", $"taskset -c 0 {ClusterFixture.Program} mount {bound}");
         Assert.Equal(Environment.ProcessorCount > 1 ? 1 : 2, RelayLog.Split("calls come over io_uring").Length - 1);
         string output = Cluster.Work(Cluster.PathOf(""), $$"""
             mkdir tree; head -c 9000001 /dev/urandom > tree/large; ln -s large tree/link

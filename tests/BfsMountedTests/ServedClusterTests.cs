@@ -139,7 +139,7 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
             return Cluster.Mount();
         });
 
-        internal ClusterFixture Cluster { get; } = new() { RunsCommandsInProcess = true };
+        internal ClusterFixture Cluster { get; } = new();
 
         internal string Drive => _drive.Value;
 
@@ -180,7 +180,7 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
         {
             int port = FreePorts.Find(1);
             _url = $"http://127.0.0.1:{port}/";
-            Process server = Cluster.Launch("dotnet", ClusterFixture.Program, "metrics", "--port", $"{port}");
+            Process server = Cluster.Launch(ClusterFixture.Program, "metrics", "--port", $"{port}");
             Assert.NotNull(server.StandardOutput.ReadLine());
             return server;
         }

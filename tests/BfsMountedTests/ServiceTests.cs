@@ -75,10 +75,10 @@ public sealed class ServiceTests : ClusterTest
         string output = Cluster.Work(Cluster.PathOf(""), $"""
             export BFS_HOME={Cluster.Home}
             mkfifo output; exec 3<>output
-            dotnet {ClusterFixture.Program} mount {drive} --foreground >&3 2>&1 & relay=$!
+            {ClusterFixture.Program} mount {drive} --foreground >&3 2>&1 & relay=$!
             read -r -t 60 <&3
             ! dd if=/dev/zero of=output bs=1 oflag=nonblock 2>/dev/null
-            dotnet {ClusterFixture.Program} unmount {drive} >/dev/null
+            {ClusterFixture.Program} unmount {drive} >/dev/null
             kill -TERM $relay; sleep 0.5
             head -c 8192 <&3 >/dev/null
             wait $relay && echo succeeded

@@ -27,7 +27,7 @@ public sealed class SharedCluster : IDisposable
         _isLent = true;
         if (_cluster is null)
         {
-            _cluster = new ClusterFixture { RunsCommandsInProcess = true };
+            _cluster = new ClusterFixture();
             Mount(_cluster.Start("--size", "256M"), options);
         }
         else if (!options.SequenceEqual(_options) || !_cluster.Processes().SequenceEqual(_processes))

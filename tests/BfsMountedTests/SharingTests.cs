@@ -108,7 +108,7 @@ public sealed class SharingTests : ClusterTest
         Cluster.Work(second, $$"""
             exec 3> {{first}}/lock; flock 3
             if flock -n lock true; then exit 1; fi
-            dotnet {{ClusterFixture.Program}} client evict {{Limits.FirstClientId}}
+            {{ClusterFixture.Program}} client evict {{Limits.FirstClientId}}
             flock -n lock true
             if mkdir {{first}}/fenced; then exit 1; fi
             """);
@@ -127,7 +127,7 @@ public sealed class SharingTests : ClusterTest
             trap 'kill $copy' EXIT
             until [ "$(readlink /proc/$copy/ns/mnt)" != "$(readlink /proc/self/ns/mnt)" ]; do sleep 0.01; done
             echo kept > {{drive}}/file
-            dotnet {{ClusterFixture.Program}} unmount {{drive}} > /dev/null
+            {{ClusterFixture.Program}} unmount {{drive}} > /dev/null
             echo ended
             """);
         Assert.Equal("ended\n", output);

@@ -30,7 +30,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         [ $(id -u) != 0 ] || chown 1234:5678 docs/5 docs/deep
         """;
 
-    private static readonly string s_bfs = $"bfs() {{ dotnet '{ClusterFixture.Program}' \"$@\"; }}";
+    private static readonly string s_bfs = $"bfs() {{ '{ClusterFixture.Program}' \"$@\"; }}";
 
     private ClusterFixture Cluster => shared.Cluster;
 
@@ -179,7 +179,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     [Trait("Category", "Long")]
     public void A_replaced_replica_serves_all_snapshots_after_another_has_failed()
     {
-        using var cluster = new ClusterFixture { RunsCommandsInProcess = true };
+        using var cluster = new ClusterFixture();
         string drive = cluster.Start("--size", "64M").Mount("drive");
         cluster.Work(drive, $"mkdir home; cd home\n{Tree}");
         string[] expected = [.. Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"""
@@ -209,7 +209,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     [Trait("Category", "Long")]
     public void Two_administrators_change_the_schedule_and_delete_without_a_mount()
     {
-        using var cluster = new ClusterFixture { RunsCommandsInProcess = true };
+        using var cluster = new ClusterFixture();
         cluster.Start("--size", "64M");
         string second = Machine(cluster, "second", client: null);
 
@@ -266,7 +266,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     /// <summary>The mounted drive of this class's tests. It starts at its first use.</summary>
     public sealed class Shared : IDisposable
     {
-        private readonly ClusterFixture _cluster = new() { TakesFaults = true, RunsCommandsInProcess = true };
+        private readonly ClusterFixture _cluster = new() { TakesFaults = true };
         private readonly Lazy<string> _drive;
 
         public Shared() => _drive = new(() => _cluster.Start("--size", "48M").Mount("drive"));

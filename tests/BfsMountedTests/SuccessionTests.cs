@@ -28,7 +28,7 @@ public sealed class SuccessionTests : ClusterTest
         using (ProcessLock.TryTake(Path.Combine(Directory.CreateDirectory(next).FullName, "origin.lock")))
         {
             // The lock excludes only other processes.
-            CommandResult second = Cluster.Run("dotnet", [ClusterFixture.Program, .. found, Cluster.Home]);
+            CommandResult second = Cluster.Run(ClusterFixture.Program, [.. found, Cluster.Home]);
             Assert.Contains("is founding a cluster", second.Error);
         }
         Assert.Contains("runs, so its drive may change", Cluster.Bfs([.. found, Cluster.Home]).Error);

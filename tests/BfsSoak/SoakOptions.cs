@@ -133,7 +133,8 @@ internal sealed record SoakOptions
     public string Scripts => Path.Combine(Project, "scripts");
 
     /// <summary>The words that start the bfs command.</summary>
-    public string[] Bfs => (OtherBuild ?? Path.Combine(Project, "BfsClient/bin/Release/net11.0/bfs.dll")) is var path
+    public string[] Bfs => (OtherBuild ?? Environment.GetEnvironmentVariable("BFS_PROGRAM")
+            ?? Path.Combine(Project, "BfsClient/bin/Release/net11.0/bfs.dll")) is var path
         && path.EndsWith(".dll", StringComparison.Ordinal) ? ["dotnet", path] : [path];
 
     private Fault[] ToleratedFaults => [.. Enum.GetValues<Fault>().Where(f => !(IsCrashOnly && f.IsByzantine()))];

@@ -39,9 +39,6 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>Whether the replicas that "bfs cluster start" starts obey "bfs fault".</summary>
     public bool TakesFaults { get; init; }
 
-    /// <summary>Whether commands run <see cref="InProcessCommand">in this process</see> where they can.</summary>
-    public bool RunsCommandsInProcess { get; init; }
-
     /// <summary>More for the environment of what is started.</summary>
     public Dictionary<string, string> Variables { get; } = [];
 
@@ -49,8 +46,12 @@ internal sealed class ClusterFixture : IDisposable
 
     public ClusterConfig Config => ClusterFile.Read(Files.ClusterFile);
 
-    /// <summary>The bfs command as it was built together with the tests.</summary>
-    public static string Program { get; } = Repository.Built("BfsClient", "bfs.dll");
+    /// <summary>The native bfs that test.sh names, or else the one that was built together with the tests.</summary>
+    public static string Program { get; } =
+        Environment.GetEnvironmentVariable("BFS_PROGRAM") ?? Repository.Built("BfsClient", "bfs");
+
+    /// <summary>The name of the replica program's file that goes with it.</summary>
+    public static string ReplicaFile { get; } = File.Exists(Program + ".dll") ? "BfsReplica.dll" : "BfsReplica";
 
     /// <summary>A path in the test's own directory.</summary>
     public string PathOf(string name) => Path.Combine(_root, name);
@@ -104,13 +105,7 @@ internal sealed class ClusterFixture : IDisposable
         return mountPoint;
     }
 
-    public CommandResult Bfs(params string[] arguments)
-    {
-        bool needsEnvironment = Variables.Count > 0 || (TakesFaults && arguments is ["cluster", "start", ..]);
-        return RunsCommandsInProcess && !needsEnvironment && InProcessCommand.CanRun(arguments)
-            ? InProcessCommand.Run(Home, arguments, CommandMillis)
-            : Run("dotnet", [Program, .. arguments]);
-    }
+    public CommandResult Bfs(params string[] arguments) => Run(Program, arguments);
 
     /// <summary>Runs "bfs recover" once it is admitted: on a busy machine another replica may be behind.</summary>
     public CommandResult Recover(int replica)
@@ -235,9 +230,6 @@ internal sealed class ClusterFixture : IDisposable
             WorkingDirectory = "/"
         };
         start.Environment["BFS_HOME"] = Home;
-        start.Environment.Remove(InProcessCommand.ReplicaVariable);
-        // Most processes live for seconds, a quarter of which went into optimising methods that are seldom called.
-        start.Environment["DOTNET_TC_CallCountThreshold"] = "0x800";
         foreach ((string name, string value) in Variables)
         {
             start.Environment[name] = value;

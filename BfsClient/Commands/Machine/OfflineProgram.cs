@@ -52,8 +52,8 @@ internal static class OfflineProgram
     /// <param name="input">Its standard input; null for this program's.</param>
     public static (int Status, string Output) Run(string[] arguments, bool captures = false, string? input = null)
     {
-        string[] program = Programs.Command(Path.Combine(Programs.ReplicaSource, InstalledProgram.EntryFile));
-        using Process child = Process.Start(new ProcessStartInfo(program[0], [program[1], .. arguments])
+        string[] program = [.. ProgramFile.Command(Programs.Replica), .. arguments];
+        using Process child = Process.Start(new ProcessStartInfo(program[0], program[1..])
         {
             RedirectStandardOutput = captures,
             RedirectStandardInput = input is not null,

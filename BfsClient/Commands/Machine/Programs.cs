@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime.InteropServices;
 using BfsClient.Mount.Windows;
 using BfsCore.Hosting.Recovery;
 
@@ -15,43 +14,50 @@ internal static class Programs
 
     private const string Name = "bfs";
 
-    /// <summary>The command line that runs this program with other arguments.</summary>
-    public static IReadOnlyList<string> Self =>
-        Path.GetFileNameWithoutExtension(Environment.ProcessPath) == Name
-            ? [Environment.ProcessPath!] : Command(Path.Combine(AppContext.BaseDirectory, Name + ".dll"));
-
-    /// <summary>The build output of the replica program, from which each replica's copy is installed.</summary>
-    [SupportedOSPlatform("linux")]
-    public static string ReplicaSource
+    /// <summary>
+    /// The command line that runs this program with other arguments. A package has a program for each kind of
+    /// processor, and a script above them that chooses, which still works after the machine has changed.
+    /// </summary>
+    public static IReadOnlyList<string> Self
     {
         get
         {
+            string above = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, ".."));
+            if (File.Exists(Path.Combine(above, "processor-level")))
+            {
+                return [Path.Combine(above, Name)];
+            }
+            return Path.GetFileNameWithoutExtension(Environment.ProcessPath) == Name
+                ? [Environment.ProcessPath!]
+                : ProgramFile.Command(Path.Combine(AppContext.BaseDirectory, Name + ".dll"));
+        }
+    }
+
+    /// <summary>The replica program's file. Each replica's copy is installed from its directory.</summary>
+    [SupportedOSPlatform("linux")]
+    public static string Replica
+    {
+        get
+        {
+            const string Program = InstalledProgram.Name;
             string here = AppContext.BaseDirectory.TrimEnd(Path.DirectorySeparatorChar);
             // In the source tree: BfsClient/bin/Release/net11.0 and BfsReplica/bin/Release/net11.0.
             string framework = Path.GetFileName(here);
             string configuration = Path.GetFileName(Path.GetDirectoryName(here) ?? "");
             string inTree =
-                Path.GetFullPath(Path.Combine(here, "../../../..", "BfsReplica", "bin", configuration, framework));
+                Path.GetFullPath(Path.Combine(here, "../../../..", Program, "bin", configuration, framework));
             string[] candidates = Environment.GetEnvironmentVariable(ReplicaVariable) is { Length: > 0 } named
                 ? [named] : [here, Path.Combine(here, "replica"), inTree];
-            return Array.Find(candidates, c => File.Exists(Path.Combine(c, InstalledProgram.EntryFile)))
-                ?? throw new CommandException(
-                    $"{InstalledProgram.EntryFile} is not in {string.Join(" nor in ", candidates)}; build the project "
-                    + $"(dotnet build -c Release), or name its directory in {ReplicaVariable}");
+            foreach (string directory in candidates)
+            {
+                if (ProgramFile.Find(directory, Program) is { } file)
+                {
+                    return Path.Combine(directory, file);
+                }
+            }
+            throw new CommandException($"{Program} is not in {string.Join(" nor in ", candidates)}; build the project "
+                + $"(dotnet build -c Release), or name its directory in {ReplicaVariable}");
         }
-    }
-
-    /// <summary>The command line that runs a .NET assembly.</summary>
-    public static string[] Command(string program)
-    {
-        string? process = Environment.ProcessPath;
-        // As a .NET tool this process has an executable of its own; the runtime is in shared/NAME/VERSION.
-        string beside = Path.GetFullPath(Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "../../..", "dotnet"));
-        if (Path.GetFileNameWithoutExtension(process) == "dotnet")
-        {
-            return [process!, program];
-        }
-        return [File.Exists(beside) ? beside : "dotnet", program];
     }
 
     /// <summary>Runs a system program and waits for it to exit.</summary>
@@ -74,11 +80,7 @@ internal static class Programs
     /// <summary>Starts a program in its own session, out of reach of SIGHUP and Ctrl-C.</summary>
     /// <param name="log">Receives its standard error, and its standard output unless that is piped.</param>
     /// <param name="pipeOutput">The caller reads its standard output.</param>
-    /// <param name="isMostlyIdle">
-    /// The program is mostly idle, and starts a third faster without tiered compilation.
-    /// </param>
-    public static Process StartDetached(IEnumerable<string> command, string log, bool pipeOutput,
-        bool isMostlyIdle = false)
+    public static Process StartDetached(IEnumerable<string> command, string log, bool pipeOutput)
     {
         if (OperatingSystem.IsWindows())
         {
@@ -106,10 +108,6 @@ internal static class Programs
         };
         // The runtime's diagnostics socket and debugger pipes let any process of the user read memory and load code.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
-        if (isMostlyIdle)
-        {
-            start.Environment["DOTNET_TieredCompilation"] = "0";
-        }
         return Process.Start(start) ?? throw new CommandException("cannot start /bin/sh");
     }
 }

@@ -26,7 +26,10 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private static readonly TimeSpan ExitTimeout = TimeSpan.FromSeconds(5);
 
     private readonly Lazy<(string Directory, ProgramManifest Manifest)> _source = new(() =>
-        (Programs.ReplicaSource, ProgramManifest.Of(Programs.ReplicaSource)));
+    {
+        string directory = Path.GetDirectoryName(Programs.Replica)!;
+        return (directory, ProgramManifest.Of(directory, Path.GetFileName(Programs.Replica)));
+    });
 
     /// <summary>The replicas whose host is this machine, or that run here whatever their name resolves to.</summary>
     public IReadOnlyList<ReplicaId> Local => field ??= [.. config.Replicas.Where(IsLocal).Select(r => r.Id)];
@@ -285,7 +288,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private async Task<bool> StartMonitorAsync(ReplicaId id, Action<string> say)
     {
         (string source, ProgramManifest manifest) = _source.Value;
-        var program = new InstalledProgram(directory, id);
+        var program = new InstalledProgram(directory, id, Path.GetFileName(Programs.Replica));
         if (MonitorOf(id) is { } running)
         {
             if (ProgramManifest.TryRead(program.ManifestFile)?.Digest == manifest.Digest && HasWantedLevel(running)
@@ -310,10 +313,12 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         {
             say($"replica {id.Value}: {news}");
         }
-        using Process monitor =
-            Programs.StartDetached([.. Programs.Command(program.MonitorEntry), "monitor", "--cluster", directory.Path,
-            "--id", id.Value.ToString(CultureInfo.InvariantCulture), "--manifest", manifest.Digest],
-                directory.LogFile(id), pipeOutput: false, isMostlyIdle: true);
+        string[] command =
+        [
+            .. ProgramFile.Command(program.MonitorEntry), "monitor", "--cluster", directory.Path,
+            "--id", id.Value.ToString(CultureInfo.InvariantCulture), "--manifest", manifest.Digest,
+        ];
+        using Process monitor = Programs.StartDetached(command, directory.LogFile(id), pipeOutput: false);
         var watch = Stopwatch.StartNew();
         while (!monitor.HasExited && watch.Elapsed < StartTimeout)
         {

@@ -13,7 +13,7 @@ internal static class MonitorProgram
     {
         ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
         ReplicaStartException.RequireReplica(directory, config, id);
-        var program = new InstalledProgram(directory, id, InstalledProgram.OwnName + ".dll");
+        var program = new InstalledProgram(directory, id, InstalledProgram.OwnEntryFile);
         ProgramManifest manifest = ProgramManifest.TryRead(program.ManifestFile)
             ?? throw new ReplicaStartException(
                 $"{program.ManifestFile}: missing or damaged; bfs replica start {id.Value} reinstalls the program");

@@ -29,22 +29,18 @@ internal sealed class ChildProcess : IDisposable
     /// </summary>
     public Task<int> Ended { get; }
 
-    /// <param name="program">A .NET assembly, run by the same runtime as this process.</param>
+    /// <param name="program">See <see cref="ProgramFile"/>.</param>
     /// <param name="onLine">Called with each line that it writes.</param>
-    /// <param name="isMostlyIdle">
-    /// The process is mostly idle. It starts a third faster without tiered compilation.
-    /// </param>
     /// <exception cref="IOException">It cannot be started.</exception>
-    public static ChildProcess Start(string program, IEnumerable<string> arguments, Action<string> onLine,
-        bool isMostlyIdle)
+    public static ChildProcess Start(string program, IEnumerable<string> arguments, Action<string> onLine)
     {
-        var start = new ProcessStartInfo(Environment.ProcessPath!, [program, .. arguments])
+        string[] command = [.. ProgramFile.Command(program), .. arguments];
+        var start = new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             WorkingDirectory = "/"
         };
-        start.Environment["DOTNET_TieredCompilation"] = isMostlyIdle ? "0" : "1";
         // The runtime's diagnostics socket would give the private key to any process of this user.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         try

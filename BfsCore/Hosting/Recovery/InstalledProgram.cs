@@ -28,25 +28,23 @@ internal sealed record TamperedFile(string Name, string Problem, string? SavedAs
 /// One replica's program on disk. The replica runs from program/. monitor/ holds the manifest and a read-only copy,
 /// from which the recovery monitor and the key holder run; it stands for the read-only memory of §4.2.
 /// </summary>
-/// <param name="entryFile">The file that is run.</param>
+/// <param name="entryFile">The file that is run; see <see cref="ProgramFile"/>.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
-    string entryFile = InstalledProgram.EntryFile)
+internal sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id, string entryFile)
 {
-    /// <summary>The file that is run for a drive.</summary>
-    public const string EntryFile = "BfsReplica.dll";
+    /// <summary>The program that bfs installs.</summary>
+    public const string Name = "BfsReplica";
 
     private const string ManifestName = "manifest.sha256";
     private const UnixFileMode ReadOnly = UnixFileMode.UserRead | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
-
-    /// <summary>The drive's replica program, <see cref="EntryFile"/>.</summary>
-    public InstalledProgram(ClusterDirectory directory, ReplicaId id) : this(directory, id, EntryFile)
-    {
-    }
+    private const UnixFileMode Executable =
+        ReadOnly | UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute;
 
     /// <summary>The name of the program that this process runs.</summary>
-    internal static string OwnName =>
-        Assembly.GetEntryAssembly()?.GetName().Name ?? Path.GetFileNameWithoutExtension(EntryFile);
+    internal static string OwnName => Assembly.GetEntryAssembly()?.GetName().Name ?? Name;
+
+    /// <summary>The file that this process runs.</summary>
+    internal static string OwnEntryFile => ProgramFile.Find(AppContext.BaseDirectory, OwnName) ?? OwnName;
 
     public string MonitorDirectory { get; } = Path.Combine(directory.Replica(id), "monitor");
 
@@ -183,7 +181,7 @@ internal sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         Sync(MonitorDirectory, [name]);
     }
 
-    private static void Fill(string target, string source, ProgramManifest manifest)
+    private void Fill(string target, string source, ProgramManifest manifest)
     {
         if (Directory.Exists(target))
         {
@@ -217,7 +215,7 @@ internal sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         }
     }
 
-    private static void CopyVerified(string source, string target, string name, string digest)
+    private void CopyVerified(string source, string target, string name, string digest)
     {
         string path = Path.Combine(target, name);
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
@@ -229,7 +227,7 @@ internal sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
             File.Delete(temporary);
             throw new IOException($"{Path.Combine(source, name)} changed while it was copied, or is damaged");
         }
-        File.SetUnixFileMode(temporary, ReadOnly);
+        File.SetUnixFileMode(temporary, name == entryFile && !ProgramFile.IsAssembly(name) ? Executable : ReadOnly);
         File.Move(temporary, path, overwrite: true);
     }
 

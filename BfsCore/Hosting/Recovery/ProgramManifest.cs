@@ -31,14 +31,15 @@ internal sealed class ProgramManifest
 
     /// <summary>Computes the digests of what a program in a directory needs to run.</summary>
     /// <exception cref="IOException">A file cannot be read.</exception>
-    public static ProgramManifest Of(string directory)
+    public static ProgramManifest Of(string directory, string entryFile)
     {
         var digests = new SortedDictionary<string, string>(StringComparer.Ordinal);
         foreach (string path in Directory.EnumerateFiles(directory, "*", SearchOption.AllDirectories))
         {
-            if (Extensions.Contains(Path.GetExtension(path)))
+            string name = Path.GetRelativePath(directory, path);
+            if (name == entryFile || Extensions.Contains(Path.GetExtension(name)))
             {
-                digests.Add(Path.GetRelativePath(directory, path), DigestOf(path));
+                digests.Add(name, DigestOf(path));
             }
         }
         return new ProgramManifest(digests);

@@ -8,14 +8,14 @@ internal static partial class RecoveryJson
 {
     public static JsonSerializerOptions Options => Known.Default.Options;
 
-    public static string Write<T>(T value) where T : class => JsonSerializer.Serialize(value, Options);
+    public static string Write<T>(T value) where T : class => JsonSerializer.Serialize(value, Options.GetTypeInfo<T>());
 
     /// <summary>Accepts any text; null if it is not such a value.</summary>
     public static T? TryParse<T>(string text) where T : class
     {
         try
         {
-            return JsonSerializer.Deserialize<T>(text, Options);
+            return JsonSerializer.Deserialize(text, Options.GetTypeInfo<T>());
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or NotSupportedException)
         {

@@ -59,8 +59,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         {
             arguments.Add("--vote");
         }
-        ChildProcess replica = _replica = ChildProcess.Start(program.ProgramEntry, arguments, OnReplicaLine,
-            isMostlyIdle: false);
+        ChildProcess replica = _replica = ChildProcess.Start(program.ProgramEntry, arguments, OnReplicaLine);
         _holder?.Send(KeyHolderProgram.Allow + replica.Pid.ToString(CultureInfo.InvariantCulture));
         _watch = WatchAsync(replica);
         await AwaitAsync(_booted.Task, replica).ConfigureAwait(false);
@@ -139,8 +138,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         if (_holder is not { Ended.IsCompleted: false })
         {
             _holder?.Dispose();
-            _holder = ChildProcess.Start(program.MonitorEntry, ["keyholder", .. Common], _ => { },
-                isMostlyIdle: true);
+            _holder = ChildProcess.Start(program.MonitorEntry, ["keyholder", .. Common], _ => { });
         }
     }
 

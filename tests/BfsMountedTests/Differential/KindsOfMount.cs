@@ -65,7 +65,7 @@ public sealed class KindsOfMount : IDisposable
 
     private Drive Start(bool isRootEncrypted)
     {
-        Drive drive = new(new ClusterFixture { RunsCommandsInProcess = true });
+        Drive drive = new(new ClusterFixture());
         _drives.Add(isRootEncrypted, drive);
         drive.Start();
         if (isRootEncrypted)

@@ -10,7 +10,7 @@ public sealed class DebugBuildTests
     public void The_sources_compile_in_Debug()
     {
         using var scratch = new ClusterFixture();
-        scratch.RunWithin(20 * 60_000, "env", "-u", RuntimeSettings.CompileDelay, "bash", "-c", """
+        scratch.RunWithin(20 * 60_000, "bash", "-c", """
             . "$0/scripts/common.sh"
             run_sdk build "$0/BfsFs.sln" -c Debug -v quiet -nodeReuse:false -p:RunAnalyzers=false \
               -p:GenerateDocumentationFile=false -p:DebugType=none --artifacts-path "$1"

@@ -216,7 +216,6 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     private ProcessStartInfo StartInfo(params string[] arguments)
     {
         ProcessStartInfo start = new("dotnet", [_program, .. arguments]) { WorkingDirectory = _directory };
-        start.Environment.Remove(RuntimeSettings.CompileDelay);
         return start;
     }
 

@@ -64,7 +64,6 @@ public sealed class PackagedLibrary : IDisposable
         start.Environment["NUGET_PACKAGES"] = _directory.File("installed");
         start.Environment["NUGET_FALLBACK_PACKAGES"] = installed;
         start.Environment["MSBUILDDISABLENODEREUSE"] = "1";
-        start.Environment.Remove(RuntimeSettings.CompileDelay);
         using Process process = Process.Start(start)!;
         Task<string> errors = process.StandardError.ReadToEndAsync();
         Task<string> output = process.StandardOutput.ReadToEndAsync();

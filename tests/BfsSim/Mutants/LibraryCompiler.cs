@@ -56,7 +56,7 @@ internal sealed class LibraryCompiler
         (int? code, string output) = Dotnet.Run(directory,
         [
             "msbuild", "-restore", "-t:PrepareResources;Compile", "-m:1", "-v:q", "-p:Configuration=Release",
-            "-p:CompileAhead=false", "-p:NuGetAudit=false", "-p:RunAnalyzers=false", "-p:EnableNETAnalyzers=false",
+            "-p:NuGetAudit=false", "-p:RunAnalyzers=false", "-p:EnableNETAnalyzers=false",
             "-p:EnforceCodeStyleInBuild=false", "-p:BuildProjectReferences=false", "-p:SkipCompilerExecution=true",
             "-p:ProvideCommandLineArgs=true", "-getItem:CscCommandLineArgs", "-getProperty:RoslynTargetsPath",
             $"-getResultOutputFile:{answer}",

@@ -160,7 +160,7 @@ public sealed partial class CommandLineTests : IDisposable
     {
         using var cluster = new ClusterFixture();
         string Status(string environment) => cluster.Work(_temp.File(""),
-            $"HOME=/h {environment} dotnet '{ClusterFixture.Program}' status --cluster=~/old || true");
+            $"HOME=/h {environment} '{ClusterFixture.Program}' status --cluster=~/old || true");
 
         Assert.Contains(" /h/old/cluster.json", Status(""), StringComparison.Ordinal);
         Assert.Contains(" /h/old/", Status("SUDO_USER=root SUDO_COMMAND=/bin/bash"), StringComparison.Ordinal);

@@ -33,7 +33,7 @@ public sealed class ScriptHelperTests
             sed '/^need_fuse$/d' '{{Repository.Root}}/mount.sh' > mount.sh
             cp '{{Repository.Root}}/scripts/common.sh' scripts
             echo 'build_if_needed() { :; }; run_bfs() { printf "<%s>" "$@"; }' >> scripts/common.sh
-            bash mount.sh {{arguments}}
+            BFS_JIT=1 bash mount.sh {{arguments}}
             """);
         Assert.Contains($"<--size><{size}>", output, StringComparison.Ordinal);
         Assert.Contains($"<mount><{mountPoint}>", output, StringComparison.Ordinal);

@@ -160,7 +160,7 @@ public sealed class ChunkRescueTests
 
         Assert.Equal($"{(5000L * Window) + content.Length}\npage\n3\n", Shell.Run(drive.Stored.Root, $"""
             mkdir out; trap 'rm -r out' EXIT
-            dotnet '{ClusterFixture.Program}' rescue --cluster . -o drive.tar >report 2>&1 || true
+            '{ClusterFixture.Program}' rescue --cluster . -o drive.tar >report 2>&1 || true
             test $(stat -c %s drive.tar) -lt 100000
             tar -xf drive.tar -C out 2>/dev/null
             stat -c %s out/file

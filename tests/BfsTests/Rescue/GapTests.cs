@@ -38,8 +38,8 @@ public sealed class GapTests : IDisposable
         Assert.Equal("3\n0\n2\n", Shell.Run(_drive.Root, $"""
             printf x | dd of=replica/votes.0 bs=1 seek={second + 20} conv=notrunc status=none
             set +e
-            dotnet '{ClusterFixture.Program}' rescue replica -o drive.tar >>report 2>&1; echo $?
-            dotnet '{ClusterFixture.Program}' fsck replica >>report 2>&1; echo $?
+            '{ClusterFixture.Program}' rescue replica -o drive.tar >>report 2>&1; echo $?
+            '{ClusterFixture.Program}' fsck replica >>report 2>&1; echo $?
             grep -c '^incomplete: the vote log is damaged' report
             """));
     }

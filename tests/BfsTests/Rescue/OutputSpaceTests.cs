@@ -25,8 +25,8 @@ public sealed class OutputSpaceTests : IDisposable
         Assert.Equal("1\n1\n2\n0 redirected.tar\n", Shell.Run(Disk, $"""
             mkdir replica; cp --sparse=always ../replica/state.[imd]* replica
             set +e
-            dotnet '{ClusterFixture.Program}' rescue replica -o named.tar 2>>report; echo $?
-            dotnet '{ClusterFixture.Program}' rescue replica -o - >redirected.tar 2>>report; echo $?
+            '{ClusterFixture.Program}' rescue replica -o named.tar 2>>report; echo $?
+            '{ClusterFixture.Program}' rescue replica -o - >redirected.tar 2>>report; echo $?
             grep -c "the replica's disk has .* 512 MB must remain" report
             stat -c '%s %n' *.tar
             """));

@@ -44,7 +44,7 @@ public sealed class RebuildingTests : IDisposable
     {
         MarkPartial(stops: true);
         Assert.Matches("state +being rebuilt\n(.*\n)*.*That is no damage.*\n4\n$",
-            Shell.Run(_drive.Root, $"dotnet '{ClusterFixture.Program}' fsck replica || echo $?"));
+            Shell.Run(_drive.Root, $"'{ClusterFixture.Program}' fsck replica || echo $?"));
     }
 
     [Fact]

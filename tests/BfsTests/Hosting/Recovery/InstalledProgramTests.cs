@@ -20,12 +20,29 @@ public sealed class InstalledProgramTests : IDisposable
         Write("BfsReplica.runtimeconfig.json", "{}");
         Write("runtimes/linux/native.so", "native code");
         Write("BfsReplica.pdb", "not needed to run");
-        _program = new InstalledProgram(new ClusterDirectory(_temp.File("cluster")), new ReplicaId(1));
+        _program = new InstalledProgram(new ClusterDirectory(_temp.File("cluster")), new ReplicaId(1),
+            "BfsReplica.dll");
     }
 
     private string Evidence => _temp.File("evidence");
 
-    private ProgramManifest Manifest => ProgramManifest.Of(_source);
+    private ProgramManifest Manifest => ProgramManifest.Of(_source, "BfsReplica.dll");
+
+    [Fact]
+    public void A_native_program_is_verified_and_restored_as_an_executable()
+    {
+        Write("native", "machine code");
+        InstalledProgram program = new(new ClusterDirectory(_temp.File("cluster")), new ReplicaId(2), "native");
+        var manifest = ProgramManifest.Of(_source, "native");
+        program.Install(_source, manifest);
+        Overwrite(program.ProgramEntry, "a Trojan horse");
+
+        TamperedFile found = Assert.Single(program.VerifyAndRestore(manifest, _temp.File("evidence")));
+
+        Assert.Equal(("native", "machine code"), (found.Name, File.ReadAllText(program.ProgramEntry)));
+        Assert.All([program.ProgramEntry, program.MonitorEntry],
+            file => Assert.True(File.GetUnixFileMode(file).HasFlag(UnixFileMode.UserExecute)));
+    }
 
     public void Dispose() => _temp.Dispose();
 

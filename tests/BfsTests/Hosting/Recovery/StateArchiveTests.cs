@@ -142,8 +142,8 @@ public sealed class StateArchiveTests : IDisposable
         Directory.CreateDirectory(Path.Combine(source, "runtimes"));
         File.WriteAllText(Path.Combine(source, "BfsReplica.dll"), "the program");
         File.WriteAllText(Path.Combine(source, "runtimes/native.so"), "native code");
-        var manifest = ProgramManifest.Of(source);
-        var program = new InstalledProgram(_directory, s_id);
+        var manifest = ProgramManifest.Of(source, "BfsReplica.dll");
+        var program = new InstalledProgram(_directory, s_id, "BfsReplica.dll");
         WriteState("old");
         _archive.SetAside();
         _archive.Restore(_archive.List(s_config)[0], _ => { });
