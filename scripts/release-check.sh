@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every check of a release in stages, and prints one table. See usage below.
+# Runs the gate of a release in stages, and prints one table. See usage below.
 set -euo pipefail
 
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
@@ -10,27 +10,33 @@ usage() {
   cat <<'CUT'
 Usage: scripts/release-check.sh [OPTIONS] [STAGE[/STEP]...]
 
-Runs the named stages, or all of them, and prints one table. A stage consists of steps. A step that has passed on the
+Runs the gate, or the named stages, and prints one table. A stage consists of steps. A step that has passed on the
 present code is not repeated, so the same command resumes an interrupted run, and retries what failed. STEP may be a
-quoted pattern. Run it as root; all stages take days on two cores. Commit the results, and any clone can resume.
+quoted pattern. Run it as root.
 
+The gate, about four hours on two cores:
   readme        both commands of the README, and .ci/run, in a fresh clone
-  promises      stored drives of all releases, and rolling upgrades
+  promises      stored drives of all releases, and upgrades
   cases         your own scripts, such as reproductions from bug reports
-  trials        packages, systemd, Wine, the oldest kernel, arm64, slow links, disasters and full disks
   conformance   pjdfstest, fsx and fsstress
+  packages      the Debian package, the tarball and the tool, also under systemd
+  seeds         an hour of fresh seeds of all profiles
+  soak          half an hour of faults on coded and encrypted data
+
+Only if they are named; together they take days:
+  trials        Wine, the oldest kernel, arm64, slow links, disasters and full disks
   models        the machine-checked models at their full bounds
   fuzzers       messages, chunks, confinement and the file service
   combined      20 000 seeds of the combined simulation
   crash-only    2 000 crash-only seeds
   profiles      200 seeds of each other profile, and of each kind of mount
-  soak          coded and encrypted data, copies, reused space, and the concurrency checker
+  more-soaks    copies, reused space, and the concurrency checker
   mutants       every mutant
   figures       every benchmark of the manual, into docs/figures; the machine must be idle
 
   --suites DIR    for conformance: has the built source trees pjdfstest and xfstests
   --cases DIR     for cases: each DIR/*/*.sh with a #! line runs in the project's directory, and must exit with 0
-  --results DIR   for results and logs (default: tests/release-results.tsv and artifacts/release-check)
+  --results DIR   for results and logs (default: artifacts/release-check)
   --minutes N     start no further step after so long
   --again         also repeat the steps that have passed, as after a change of a check
   --list          run nothing, and print each step's result and command
@@ -171,14 +177,14 @@ directory() {
   realpath -- "$2"
 }
 
-record=$BFS_ROOT/tests/release-results.tsv logs=$BFS_ROOT/artifacts/release-check
+logs=$BFS_ROOT/artifacts/release-check
 suites="" cases="" minutes="" again=no action=run_step named=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --suites | --cases | --results | --minutes) [ $# -ge 2 ] || misused "$1 needs a value" ;;&
     --suites) suites=$(directory "$1" "$2"); shift ;;
     --cases) cases=$(directory "$1" "$2"); shift ;;
-    --results) logs=$(realpath -m -- "$2") record=$logs/results.tsv; shift ;;
+    --results) logs=$(realpath -m -- "$2"); shift ;;
     --minutes) need_number "$1" "$2"; minutes=$2; shift ;;
     --again) again=yes ;;
     --list) action=list_step ;;
@@ -189,7 +195,8 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[ ${#named[@]} -gt 0 ] || named=("${stages[@]}")
+[ ${#named[@]} -gt 0 ] || named=("${gate[@]}")
+record=$logs/results.tsv
 
 cd "$BFS_ROOT"
 # An interrupted step gets no result, and runs again next time.

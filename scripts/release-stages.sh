@@ -1,7 +1,8 @@
 # The stages of release-check.sh. Each calls "step NAME COMMAND..." for its steps, which run in the project's directory.
 # A step's function runs without "set -e". release-check.sh sets logs, the step's log, suites and cases.
 
-stages=(readme promises cases trials conformance models fuzzers combined crash-only profiles soak mutants figures)
+gate=(readme promises cases conformance packages seeds soak)
+stages=("${gate[@]}" trials models fuzzers combined crash-only profiles more-soaks mutants figures)
 
 # sim ARGUMENT...: the simulator.
 sim() { build_simulator_if_needed && find_dotnet && dotnet "$SIM_DLL" "$@"; }
@@ -49,7 +50,7 @@ stage_cases() {
 with_packages() {
   local packages=$logs/packages native=linux-x64
   [ "$(uname -m)" = x86_64 ] || native=linux-arm64
-  # The results of other steps, below tests, are no reason to make them again.
+  # A change of the tests is no reason to make them again.
   if ! git diff --quiet "$(cat "$packages.commit" 2>/dev/null)" -- ':!tests' 2>/dev/null; then
     rm -rf -- "$packages" "$packages.commit"
     scripts/package.sh --output "$packages" $native tool || return
@@ -68,11 +69,13 @@ on_oldest_kernel() {
   scripts/kernel-trial.sh -- "${filter[@]}"
 }
 
+stage_packages() {
+  step package with_packages scripts/package-trial.sh
+  step systemd with_packages scripts/systemd-trial.sh
+}
+
 stage_trials() {
   local name batch
-  for name in package systemd; do
-    step $name with_packages scripts/$name-trial.sh
-  done
   for name in privacy succession wine arm64 network; do
     step $name built scripts/$name-trial.sh
   done
@@ -125,6 +128,8 @@ seeds() {
   done
 }
 
+stage_seeds() { step fresh sim soak 60; }
+
 # A step also fails if a pair of features never met in it. The rarest pairs meet three times in 1 000 seeds.
 stage_combined() { seeds combined 20000 2000; }
 
@@ -151,8 +156,9 @@ soak() {
   scripts/soak.sh "$@" --keep "${log%.log}"
 }
 
-stage_soak() {
-  step coded-encrypted soak --minutes 60 --data coded --encrypted --search --size 4G
+stage_soak() { step coded-encrypted soak --minutes 30 --data coded --encrypted --search --size 4G; }
+
+stage_more_soaks() {
   step copies soak --minutes 20 --data copies --size 2G
   # A chunk's slot is reused after a minute. Pages are allocated in a circle, so their drive must be small.
   step reused-slots soak --minutes 15 --data coded --size 384M --faults power

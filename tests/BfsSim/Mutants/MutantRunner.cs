@@ -7,7 +7,7 @@ namespace BfsSim.Mutants;
 /// Tests the tests: removes one protection after the other and looks whether seeds, or the test that the mutant names,
 /// find the violation. A protection that can go without a failure is one that nobody watches over.
 /// </summary>
-internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, MutantReport report, int? seeds,
+internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, MutantSeeds known, int? seeds,
     int jobs, TextWriter output)
 {
     private const int FirstSeed = 1;
@@ -41,8 +41,8 @@ internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, M
             return 2;
         }
         using var workspace = new MutantWorkspace(sources, chosen);
-        var report = new MutantReport(sources);
-        var runner = new MutantRunner(workspace, new UnitTests(workspace.Tests, named), report, seeds, jobs, output);
+        var known = new MutantSeeds(sources);
+        var runner = new MutantRunner(workspace, new UnitTests(workspace.Tests, named), known, seeds, jobs, output);
         int unexpected = 0;
         foreach (Mutant mutant in chosen)
         {
@@ -51,8 +51,7 @@ internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, M
             unexpected += isExpected ? 0 : 1;
             output.WriteLine($"{mutant.Name} ({clock.Elapsed.TotalSeconds:F0} s): {result}");
         }
-        output.WriteLine($"{report.Found} of {MutantList.All.Count} found; of the {chosen.Count} that were run, "
-            + $"{unexpected} survived unexpectedly");
+        output.WriteLine($"of {chosen.Count} mutants, {unexpected} survived unexpectedly");
         return unexpected == 0 ? 0 : 1;
     }
 
@@ -87,12 +86,10 @@ internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, M
         TestRun whole = tests.WithProtections(test);
         if (whole.Outcome != TestOutcome.Passed)
         {
-            report.NoteTest(mutant, hasFailed: false);
             return (false, $"NOT TRIED: with all protections in place, {test} {whole}");
         }
         TestRun mutated = workspace.With(mutant, () => tests.Run(test));
         bool hasFailed = mutated.Outcome is TestOutcome.Failed or TestOutcome.TimedOut;
-        report.NoteTest(mutant, hasFailed);
         return (hasFailed, hasFailed ? $"{test} {mutated}" : $"SURVIVED: {test} {mutated}");
     }
 
@@ -100,9 +97,9 @@ internal sealed class MutantRunner(MutantWorkspace workspace, UnitTests tests, M
     private (bool IsExpected, string Result) TrySeeds(Mutant mutant)
     {
         Finding? finding = workspace.With(mutant,
-            () => report.Last(mutant) is { } last && Hunt(mutant, last.Seed, last.Seed + 1) is { } again
+            () => known.Last(mutant) is { } last && Hunt(mutant, last, last + 1) is { } again
                 ? again : Hunt(mutant, FirstSeed, FirstSeed + (seeds ?? mutant.Seeds)));
-        report.Note(mutant, finding);
+        known.Note(mutant, finding);
         return finding is null ? (mutant.Survives is not null, "SURVIVED")
             : (true, $"seed {finding.Seed}: {finding.Failure}");
     }

@@ -56,11 +56,13 @@ public sealed class ReleaseCheckTests : IDisposable
     public void A_change_outdates_only_the_steps_that_run_the_changed_code(string file, string seeds, string model)
     {
         string steps = Shell.Run(_directory.Path, $"""
-            git init -q project && cd project && mkdir BfsCore models tests
-            cp -r '{Repository.Root}/scripts' . && touch BfsCore/Replica.cs models/chain.pml README.md
+            git init -q project && cd project && mkdir -p BfsCore models artifacts/release-check
+            cp -r '{Repository.Root}'/scripts '{Repository.Root}'/packaging .
+            touch BfsCore/Replica.cs models/chain.pml README.md
             git add . && git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q -m first
             commit=$(git rev-parse --short=8 HEAD)
-            printf '%s\tpassed\t1\t%s\n' combined/1 $commit models/chain $commit > tests/release-results.tsv
+            printf '%s\tpassed\t1\t%s\n' combined/1 $commit models/chain $commit \
+                > artifacts/release-check/results.tsv
             echo changed > {file}
             scripts/release-check.sh --list combined/1 models
             """);
@@ -76,6 +78,12 @@ public sealed class ReleaseCheckTests : IDisposable
         Assert.Matches($"(?s){message}.*exit 2", Check(arguments));
         Assert.False(File.Exists(_directory.File("runs")));
     }
+
+    [Fact]
+    public void Without_a_name_only_the_gate_runs() => Assert.Equal(
+        ["readme", "promises", "cases", "conformance", "packages", "seeds", "soak"],
+        Check("--list").Split('\n').Where(line => line.StartsWith("not-run", StringComparison.Ordinal))
+            .Select(line => line["not-run".Length..].TrimStart().Split('/')[0]).Distinct());
 
     [Fact]
     public void Each_file_of_figures_has_a_step()

@@ -57,8 +57,8 @@ public partial class MutantTests
     [Fact]
     public void Each_mutant_has_a_seed_a_test_or_a_reason_to_survive()
     {
-        var report = new MutantReport(MutantWorkspace.FindSources());
-        Assert.Empty(MutantList.All.Where(m => report.Last(m) is null && m.Test is null && m.Survives is null)
+        var seeds = new MutantSeeds(MutantWorkspace.FindSources());
+        Assert.Empty(MutantList.All.Where(m => seeds.Last(m) is null && m.Test is null && m.Survives is null)
             .Select(m => m.Name).ToList());
     }
 
