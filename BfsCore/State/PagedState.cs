@@ -25,6 +25,7 @@ public sealed unsafe class PagedState : IDisposable
     private readonly StateRepair _repair;
     private byte* _start;
     private bool _disposed;
+    private volatile bool _isInterrupted;
 
     /// <summary>A state in anonymous memory, for tests and simulation. The size is rounded up to whole pages.</summary>
     public PagedState(long sizeBytes)
@@ -99,7 +100,7 @@ public sealed unsafe class PagedState : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal ReadOnlySpan<byte> Read(long offset, int length)
     {
-        if (_verifier?.IsPrepared(offset, length) == false)
+        if (_isInterrupted || _verifier?.IsPrepared(offset, length) == false)
         {
             Prepare(offset, length);
         }
@@ -158,6 +159,10 @@ public sealed unsafe class PagedState : IDisposable
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void Prepare(long offset, int length)
     {
+        if (_isInterrupted)
+        {
+            throw new OperationCanceledException();
+        }
         long first = offset >> PageBits;
         long count = ((offset + length - 1) >> PageBits) + 1 - first;
         Loader?.BeforeAccess(first, count);
@@ -217,6 +222,9 @@ public sealed unsafe class PagedState : IDisposable
 
     /// <inheritdoc cref="PageLoader.BeforeReading"/>
     internal void BeforeReading(long page) => Loader?.BeforeReading(page);
+
+    /// <summary>From now on every read throws <see cref="OperationCanceledException"/>. Thread-safe.</summary>
+    internal void Interrupt() => _isInterrupted = true;
 
     // Growing.
 

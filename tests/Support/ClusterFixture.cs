@@ -266,7 +266,7 @@ internal sealed class ClusterFixture : IDisposable
 
     /// <summary>Grants an encrypted directory, and trusts the fingerprint that the command shows at first.</summary>
     public void Grant(string directory, string client) => Work(directory, $$"""
-        grant() { dotnet {{Program}} encryption grant . {{client}} "$@" < /dev/null; }
+        grant() { {{Program}} encryption grant . {{client}} "$@" < /dev/null; }
         said=$(grant 2>&1) || grant --fingerprint "$(grep -oE '([0-9a-f]{4}-){4}[0-9a-f]{4}' <<< "$said")"
         """);
 
