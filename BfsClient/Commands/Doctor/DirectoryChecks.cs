@@ -12,30 +12,33 @@ internal static class DirectoryChecks
     private const long LowBytes = 1 << 30;
     private const long MinBytes = 16 << 20;
 
+    /// <summary>The permissions of the group and of others.</summary>
+    private const int OfOthers = 0b111_111;
+
     /// <summary>File systems that are volatile or lack sparse files.</summary>
     private static readonly string[] s_unsuitable = ["tmpfs", "ramfs", "vfat", "msdos", "exfat"];
 
     public static Finding Rights(ClusterDirectory directory)
     {
         const string check = "rights";
-        string[] owner = Programs.Output("stat", "--dereference", "-c", "%u %U", "--", directory.Path).Split(' ');
-        uint user = Native.EffectiveUser();
-        if (user != 0 && owner[0] != $"{user}")
+        uint uid = SystemFiles.OwnerOf(directory.Path), user = Native.EffectiveUser();
+        string owner = SystemFiles.UserName(uid);
+        if (user != 0 && uid != user)
         {
-            return Finding.Broken(check, $"{directory.Path} belongs to {owner[1]}",
-                $"run bfs as that user: sudo -u {owner[1]} bfs ...");
+            return Finding.Broken(check, $"{directory.Path} belongs to {owner}",
+                $"run bfs as that user: sudo -u {owner} bfs ...");
         }
-        if (Files(directory.Path, "!", "-uid", owner[0]) is { Length: > 0 } foreign)
+        if (Find(directory.Path, file => file.Owner != uid) is { } foreign)
         {
-            return Finding.Attention(check, $"{foreign} does not belong to {owner[1]}, who owns the directory",
-                $"sudo chown -R {owner[1]}: {directory.Path}");
+            return Finding.Attention(check, $"{foreign} does not belong to {owner}, who owns the directory",
+                $"sudo chown -R {owner}: {directory.Path}");
         }
-        if (Directory.Exists(directory.Keys) && Files(directory.Keys, "-perm", "/077") is { Length: > 0 } open)
+        if (Directory.Exists(directory.Keys) && Find(directory.Keys, file => (file.Mode & OfOthers) != 0) is { } open)
         {
             return Finding.Attention(check, $"others may use the private key {open}",
                 $"chmod 600 {directory.Keys}/*.key; if somebody may have read it, make a new cluster");
         }
-        return Finding.Well(check, $"{directory.Path} belongs to {owner[1]}");
+        return Finding.Well(check, $"{directory.Path} belongs to {owner}");
     }
 
     public static Finding Disk(ClusterDirectory directory)
@@ -63,7 +66,11 @@ internal static class DirectoryChecks
                 + "unable to save on a full pool. Give it a dataset with a reservation (docs/operate/operating.md)")
             : null;
 
-    /// <summary>The first file that matches a test of find(1), at most two levels deep.</summary>
-    private static string Files(string directory, params string[] test) =>
-        Programs.Output("find", ["-H", directory, "-maxdepth", "2", .. test, "-print", "-quit"]);
+    /// <summary>The first that matches among a directory and the two levels below it.</summary>
+    private static string? Find(string directory, Func<Native.FileStatus, bool> matches)
+    {
+        EnumerationOptions below = new() { RecurseSubdirectories = true, MaxRecursionDepth = 1, AttributesToSkip = 0 };
+        return Directory.EnumerateFileSystemEntries(directory, "*", below).Prepend(directory).FirstOrDefault(path =>
+            SystemFiles.StatusOf(path, followsLink: path == directory) is { } status && matches(status));
+    }
 }

@@ -71,5 +71,5 @@ internal static class OfflineProgram
         return (child.ExitCode, output);
     }
 
-    private static string Resolve(string path) => Programs.Output("realpath", "--", path) + "/";
+    private static string Resolve(string path) => (SystemFiles.RealPath(path) ?? Path.GetFullPath(path)) + "/";
 }

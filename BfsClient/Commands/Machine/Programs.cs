@@ -70,13 +70,6 @@ internal static class Programs
             : throw new CommandException(result.StandardError.Trim());
     }
 
-    /// <summary>A file's owner: the user name, or the uid if it has no name.</summary>
-    public static string OwnerOf(string path)
-    {
-        string[] owner = Output("stat", "--dereference", "-c", "%U %u", "--", path).Split(' ');
-        return owner[0] == "UNKNOWN" ? owner[1] : owner[0];
-    }
-
     /// <summary>Starts a program in its own session, out of reach of SIGHUP and Ctrl-C.</summary>
     /// <param name="log">Receives its standard error, and its standard output unless that is piped.</param>
     /// <param name="pipeOutput">The caller reads its standard output.</param>

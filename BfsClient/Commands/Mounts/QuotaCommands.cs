@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
+using BfsClient.Commands.Machine;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
@@ -88,7 +88,7 @@ internal static class QuotaCommands
         {
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
             List<(QuotaEntry Quota, string Subject)> all = [.. quotas.List().Select(quota => (quota,
-                quota.IsOfUser ? NameOf((uint)quota.Subject) : quotas.PathOf(quota.Directory)))];
+                quota.IsOfUser ? SystemFiles.UserName((uint)quota.Subject) : quotas.PathOf(quota.Directory)))];
             if (parsed.GetValue(json))
             {
                 Output.Say(new JsonArray([.. all.Select(one => ToJson(one.Quota, one.Subject))]).ToJsonString());
@@ -106,7 +106,7 @@ internal static class QuotaCommands
     }
 
     private static string Limited(uint? user, string directory) =>
-        user is { } uid ? "user " + NameOf(uid) : directory;
+        user is { } uid ? "user " + SystemFiles.UserName(uid) : directory;
 
     private static Table TableOf(List<(QuotaEntry Quota, string Subject)> all)
     {
@@ -166,12 +166,5 @@ internal static class QuotaCommands
             throw UsageError.Of($"there is no user {user} on this machine");
         }
         return uid != 0 ? uid : throw UsageError.Of("root has no limits but those of directories");
-    }
-
-    private static unsafe string NameOf(uint uid)
-    {
-        Native.User* known = Native.UserOf(uid);
-        return known is null ? uid.ToString(CultureInfo.InvariantCulture)
-            : Marshal.PtrToStringUTF8((nint)known->Name)!;
     }
 }

@@ -1,4 +1,4 @@
-using System.Runtime.InteropServices;
+using BfsClient.Commands.Machine;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 
@@ -23,23 +23,9 @@ internal static class MountPoints
         }
         string full = Path.GetFullPath(path).TrimEnd('/');
         string parent = Path.GetDirectoryName(full) ?? "/";
-        string above = RealPath(parent) ?? parent;
+        string above = SystemFiles.RealPath(parent) ?? parent;
         string here = Path.Combine(above, Path.GetFileName(full));
-        return MountTable.Find(here) is null ? RealPath(full) ?? here : here;
-    }
-
-    /// <summary>The absolute path without symbolic links; null when there is none.</summary>
-    [SupportedOSPlatform("linux")]
-    private static unsafe string? RealPath(string path)
-    {
-        byte* resolved = Native.RealPath(path, null);
-        if (resolved == null)
-        {
-            return null;
-        }
-        string text = Marshal.PtrToStringUTF8((nint)resolved)!;
-        NativeMemory.Free(resolved);
-        return text;
+        return MountTable.Find(here) is null ? SystemFiles.RealPath(full) ?? here : here;
     }
 
     /// <summary>"B:\" for a drive letter, however it is written; else the absolute path of a directory.</summary>

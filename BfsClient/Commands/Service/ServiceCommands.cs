@@ -65,7 +65,7 @@ internal static class ServiceCommands
         {
             ClusterDirectory directory = Cli.Directory(parsed);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            string owner = Programs.OwnerOf(directory.Path);
+            string owner = SystemFiles.UserName(SystemFiles.OwnerOf(directory.Path));
             string[] mountPoints = [.. (parsed.GetValue(mounts) ?? []).Select(MountPoints.Resolve)];
             string words = parsed.GetValue(options)!;
             MountOptions mount = RelayPlan.ParseOptions(words);
@@ -120,7 +120,7 @@ internal static class ServiceCommands
             {
                 Programs.Output("install", "-d", "-o", owner, "--", mountPoint);
             }
-            else if (owner != "root" && Programs.OwnerOf(mountPoint) != owner)
+            else if (owner != "root" && SystemFiles.UserName(SystemFiles.OwnerOf(mountPoint)) != owner)
             {
                 throw new CommandException($"{owner}, who owns {directory.Path}, can mount only on directories that "
                     + $"belong to {owner}: sudo chown {owner} {mountPoint}");

@@ -58,9 +58,10 @@ public static class ClusterFile
             }
             return config.With(RegistryFiles.Read(directory, config));
         }
-        catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
+        catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException
+            or DecoderFallbackException)
         {
-            // InvalidOperationException: a string that is not valid Unicode.
+            // The last two: text that is not valid Unicode.
             throw new ClusterFileException(
                 $"{path}: {e.Message}; correct the file, or copy it again from another machine of the cluster", e);
         }
@@ -132,13 +133,12 @@ public static class ClusterFile
     }
 
     /// <summary>Windows editors write a byte order mark, and PowerShell writes UTF-16.</summary>
-    private static ReadOnlyMemory<byte> ToUtf8(byte[] text) => text switch
+    private static byte[] ToUtf8(byte[] text)
     {
-        [0xEF, 0xBB, 0xBF, ..] => text.AsMemory(3),
-        [0xFF, 0xFE, ..] => Encoding.UTF8.GetBytes(Encoding.Unicode.GetString(text, 2, text.Length - 2)),
-        [0xFE, 0xFF, ..] => Encoding.UTF8.GetBytes(Encoding.BigEndianUnicode.GetString(text, 2, text.Length - 2)),
-        _ => text,
-    };
+        UTF8Encoding strict = new(encoderShouldEmitUTF8Identifier: true, throwOnInvalidBytes: true);
+        using StreamReader reader = new(new MemoryStream(text), strict);
+        return Encoding.UTF8.GetBytes(reader.ReadToEnd());
+    }
 
     /// <summary>Accepts any bytes; null unless they are a valid cluster file.</summary>
     internal static ClusterConfig? TryParse(ReadOnlyMemory<byte> bytes)

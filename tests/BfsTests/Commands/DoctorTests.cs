@@ -46,9 +46,9 @@ public sealed class DoctorTests : IDisposable
         {
             Programs.Output("chown", "--no-dereference", "4242", link, linkToRoot);
         }
-        Assert.Equal("root", Programs.OwnerOf(linkToRoot));
+        Assert.Equal("root", SystemFiles.UserName(SystemFiles.OwnerOf(linkToRoot)));
         Finding finding = DirectoryChecks.Rights(new ClusterDirectory(link));
-        Assert.Equal((Condition.Well, $"{link} belongs to {Programs.OwnerOf(_directory.Path)}"),
+        Assert.Equal((Condition.Well, $"{link} belongs to {Environment.UserName}"),
             (finding.Condition, finding.Found));
     }
 
