@@ -80,13 +80,13 @@ internal sealed class ScaleDrive : IDisposable
 
     /// <summary>A replica's status; null if it does not answer.</summary>
     public MonitorAnswer? Ask(int replica) =>
-        MonitorClient.AskAsync(Config.Replicas[replica], s_answerTimeout).GetAwaiter().GetResult();
+        MonitorClient.AskAsync(Config, Config.Replicas[replica], s_answerTimeout).GetAwaiter().GetResult();
 
     /// <summary>The fragments that a replica has rebuilt since its start; 0 if it does not answer.</summary>
     public long RepairedBytes(int replica)
     {
         ReplicaFigures? figures =
-            FiguresProtocol.AskAsync(Config.Replicas[replica], s_answerTimeout).GetAwaiter().GetResult();
+            Questions.Figures.AskAsync(Config, Config.Replicas[replica], s_answerTimeout).GetAwaiter().GetResult();
         return (FragmentReport.Of(figures)?.RepairedBytes ?? 0) / Math.Max(1, Config.DataFragments);
     }
 

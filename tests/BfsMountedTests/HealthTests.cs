@@ -54,8 +54,9 @@ public sealed class HealthTests() : ClusterTest(takesFaults: true)
         await CutAsync(0);
         AwaitHealthy();
 
-        Task CutAsync(ulong mask) => Task.WhenAll(Cluster.Config.Replicas.Select(replica => MonitorClient.CutAsync(
-            replica, mask & ~(1UL << replica.Id.Value), mask & ~(1UL << replica.Id.Value), TimeSpan.FromSeconds(30))));
+        Task CutAsync(ulong mask) => Task.WhenAll(Cluster.Config.Replicas.Select(replica =>
+            Questions.Cut.AskAsync(Cluster.Config, replica, TimeSpan.FromSeconds(30),
+                new LinkCut(mask & ~(1UL << replica.Id.Value), mask & ~(1UL << replica.Id.Value)))));
     }
 
     /// <summary>One of the replicas returns with a wrong clock, and poses as a later build.</summary>

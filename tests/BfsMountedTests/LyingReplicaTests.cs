@@ -36,7 +36,7 @@ public sealed class LyingReplicaTests() : ClusterTest(takesFaults: true)
 
         // Without the mount, its report is left, as an operator on another machine sees it.
         ClusterFixture.WaitFor(() => Enumerable.Range(0, 4).All(replica =>
-            new AccusationFile(Cluster.Files.Replica(new ReplicaId(replica)), 4).Load(MisbehaviorProtocol.WallNanos)
+            new AccusationFile(Cluster.Files.Replica(new ReplicaId(replica)), 4).Load(ClockReport.WallNanos)
                 .Count == (replica == 2 ? 1 : 2)));
         Bfs("unmount", drive);
         Bfs("cluster", "stop");

@@ -35,7 +35,7 @@ public sealed class OnlineChangeTests : ClusterTest
         Assert.Equal("before\nafter\n", Cluster.Work(drive, "echo after >> file; sync file; cat file"));
     }
 
-    private SettingsReport?[] Reports() => SettingsProtocol
+    private SettingsReport?[] Reports() => Questions.Settings
         .AskAllAsync(Cluster.Config, TimeSpan.FromSeconds(10)).GetAwaiter().GetResult();
 
     private DateTime? NextRecovery() =>

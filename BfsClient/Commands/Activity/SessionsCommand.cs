@@ -54,8 +54,8 @@ internal static class SessionsCommand
         DriveSessions? detailed =
             ticket is null ? null : SessionQuery.AskAsync(config, Timeout, ticket).GetAwaiter().GetResult();
         DriveSessions sessions = detailed ?? SessionQuery.AskAsync(config, Timeout).GetAwaiter().GetResult()
-            ?? throw new CommandException($"fewer than {config.WeakQuorum} replicas report sessions: they are down, "
-                + "fetching state, or of an earlier release (see bfs status)");
+            ?? throw new CommandException($"fewer than {config.WeakQuorum} replicas report sessions: they are down "
+                + "or fetching state (see bfs status)");
         if (detailed is null)
         {
             warnings.Add("hosts and locked files are not shown: "

@@ -108,8 +108,8 @@ internal static class TopCommand
     private static IEnumerable<TopSample> Samples(RunningRelay relay, TimeSpan period, CancellationToken stop)
     {
         RelaySnapshot last = Ask(relay) ?? throw new CommandException(
-            $"the relay of {relay.MountPoint} (process {relay.Pid}) gives no statistics. Relays of earlier releases "
-            + "have none: unmount the drive, and mount it again");
+            $"the relay of {relay.MountPoint} (process {relay.Pid}) gives no statistics: unmount the drive, and mount "
+            + "it again");
         var replicas = new ReplicaWork(ClusterFile.Read(relay.Directory.ClusterFile));
         while (!stop.WaitHandle.WaitOne(period))
         {

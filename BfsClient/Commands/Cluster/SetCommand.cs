@@ -56,7 +56,7 @@ internal static class SetCommand
     {
         ClusterConfig config = CurrentMembers.Fetch(directory, known);
         var table = new SettingsTable(config,
-            SettingsProtocol.AskAllAsync(config, AnswerTimeout).GetAwaiter().GetResult(), only);
+            Questions.Settings.AskAllAsync(config, AnswerTimeout).GetAwaiter().GetResult(), only);
         if (json)
         {
             Console.Out.WriteLine(table.ToJson());

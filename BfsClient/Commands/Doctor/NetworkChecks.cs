@@ -27,17 +27,18 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
 
     public IEnumerable<Finding> All()
     {
-        Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Timeout);
-        Task<BuildReport?[]> builds = MonitorClient.AskBuildsAsync(config, Timeout);
+        Task<LinkReport[]?[]> links = Questions.Links.AskAllAsync(config, Timeout);
+        Task<bool>[] refusals = [.. config.Replicas.Select(replica => Call.IsRefusedAsync(config, replica, Timeout))];
         Probe[][] probes = Task.WhenAll(config.Replicas.Select(ProbeAsync)).GetAwaiter().GetResult();
         int reachable = probes.Count(all => Array.Exists(all, probe => probe.Answers));
         foreach (ReplicaInfo replica in config.Replicas)
         {
-            yield return Replica(replica, probes[replica.Id.Value], reachable >= config.Quorum);
+            yield return Replica(replica, probes[replica.Id.Value], reachable >= config.Quorum,
+                refusals[replica.Id.Value].GetAwaiter().GetResult());
         }
         if (reachable > 0 && config.Mode != ClusterMode.NoRep)
         {
-            yield return StreamsAsync(probes, builds).GetAwaiter().GetResult();
+            yield return StreamsAsync(probes).GetAwaiter().GetResult();
         }
         if (!Alone)
         {
@@ -48,13 +49,15 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     private sealed record Probe(IPEndPoint Address, bool Answers);
 
     /// <summary>Asks at each of the replica's addresses, in the order in which mounts try them.</summary>
-    private static async Task<Probe[]> ProbeAsync(ReplicaInfo replica) => await Task.WhenAll(
+    private async Task<Probe[]> ProbeAsync(ReplicaInfo replica) => await Task.WhenAll(
         (await ReplicaAddresses.FindAsync(replica).ConfigureAwait(false)).Select(async address => new Probe(address,
-            await MonitorClient.AskAsync(new ReplicaInfo(replica.Id, $"{address.Address}", address.Port, default),
-                Timeout).ConfigureAwait(false) is not null))).ConfigureAwait(false);
+            await MonitorClient.AskAsync(config,
+                new ReplicaInfo(replica.Id, $"{address.Address}", address.Port, default), Timeout)
+                .ConfigureAwait(false) is not null))).ConfigureAwait(false);
 
     /// <param name="works">Enough others answer for the drive to work.</param>
-    private Finding Replica(ReplicaInfo replica, Probe[] probes, bool works)
+    /// <param name="refuses">What listens there has another key for calls.</param>
+    private Finding Replica(ReplicaInfo replica, Probe[] probes, bool works, bool refuses)
     {
         string check = $"replica {replica.Id.Value}", where = $"{replica.Host}:{replica.Port}";
         Condition condition = works ? Condition.Attention : Condition.Broken;
@@ -74,6 +77,11 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
                 ? Finding.Attention(check, $"{where}: packets on the way have at most {mtu} bytes",
                     $"set the MTU of the network or tunnel to {MinMtu} or more")
                 : Finding.Well(check, $"{where} answers");
+        }
+        if (refuses)
+        {
+            return new Finding(check, condition, $"{where} is a replica with another cluster.json",
+                "stop it if it belongs to another cluster; otherwise copy its cluster.json to this machine");
         }
         if (!LocalHosts.IsLocal(replica))
         {
@@ -97,15 +105,11 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     }
 
     /// <summary>Whether TCP passes to the replicas that answer over UDP.</summary>
-    private async Task<Finding> StreamsAsync(Probe[][] probes, Task<BuildReport?[]> asked)
-    {
-        BuildReport?[] builds = await asked.ConfigureAwait(false);
-        return Streams(config, await Task.WhenAll(config.Replicas.Select(replica =>
+    private async Task<Finding> StreamsAsync(Probe[][] probes) =>
+        Streams(config, await Task.WhenAll(config.Replicas.Select(replica =>
             Array.Find(probes[replica.Id.Value], probe => probe.Answers) is { Address: var address }
-                ? StreamProbe.RunAsync(address, replica.Id,
-                    answers: builds[replica.Id.Value]?.Speaks >= StreamProbe.FirstVersion, StreamTimeout)
+                ? StreamProbe.RunAsync(address, replica.Id, answers: true, StreamTimeout)
                 : Task.FromResult(StreamPath.Open))).ConfigureAwait(false));
-    }
 
     /// <param name="paths">By replica.</param>
     public static Finding Streams(ClusterConfig config, StreamPath[] paths)
@@ -118,10 +122,9 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
                 + $"{StreamProbe.PayloadBytes >> 10} KB do not pass both ways, so large files stall",
                 "let ICMP \"packet too big\" through, or clamp the MSS to the tunnel's MTU; check the firewalls");
         }
-        // Nothing fails without TCP, so scripts that passed with earlier releases still do.
+        // Nothing fails without TCP, so this needs no attention.
         return Finding.Well("TCP", !paths.Contains(StreamPath.Closed) ? "passes to the replicas that answer"
-            : $"does not pass to {Where(StreamPath.Closed)}, so large files are slower; allow it, or upgrade those "
-                + "replicas");
+            : $"does not pass to {Where(StreamPath.Closed)}, so large files are slower; allow it");
     }
 
     /// <summary>Leaves out the best reports: liars could dilute the others' losses with invented packets.</summary>

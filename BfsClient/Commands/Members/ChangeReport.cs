@@ -20,7 +20,7 @@ internal static class ChangeReport
             ChangeKind.Member when change.IsOfReplica => OfReplica(directory, members, change),
             ChangeKind.Member when change.Revokes => $"client {change.Principal} may do nothing any more",
             ChangeKind.Member => OfClient(directory, members, change),
-            ChangeKind.Address => MoveReport.Of(members.Replicas[change.Principal]),
+            ChangeKind.Address => MoveReport.Of(members, members.Replicas[change.Principal]),
             ChangeKind.Administrators => $"the administrators are now {ChangeText.Describe(members.Administrators)}",
             ChangeKind.Invitation => $"change {change.Number} is in force: {ChangeText.Summary(before, change)}\n"
                 + "the \"bfs join\" line that was printed with the proposal works now",

@@ -104,7 +104,7 @@ internal static class HostCheck
             _ => null,
         };
 
-    /// <summary>Sends a status query. A machine whose port is free answers with ICMP "port unreachable".</summary>
+    /// <summary>Sends an empty query. A machine whose port is free answers with ICMP "port unreachable".</summary>
     private static async Task<Response> ProbeAsync(IPEndPoint endPoint)
     {
         byte[] datagram = new byte[MonitorProtocol.QueryBytes];

@@ -53,8 +53,8 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
         for (var watch = Stopwatch.StartNew(); check.Without(spared) is not null && watch.Elapsed < SettleTime;)
         {
             // An idle drive that works then commits a batch, whichever replica claims not to vote.
-            Task.WaitAll([Task.Delay(Interval), .. members.Replicas.Select(replica => HealthProtocol.AskAsync(replica,
-                members.N, first[replica.Id.Value]?.LastCommitted ?? HealthProtocol.NoProbe, Interval))]);
+            Task.WaitAll([Task.Delay(Interval), .. members.Replicas.Select(replica => Questions.Health.AskAsync(members,
+                replica, Interval, new HealthQuery(ProbeAt: first[replica.Id.Value]?.LastCommitted)))]);
             bool hasProbed = watch.Elapsed >= ProbeTime;
             MonitorAnswer?[] next = Sample(RetryTimeout);
             first = [.. first.Zip(next, (before, now) => before ?? now)];

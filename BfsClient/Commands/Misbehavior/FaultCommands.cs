@@ -76,8 +76,8 @@ internal static class FaultCommands
             Lies lies = ParseLies(parsed.GetValue(kinds)!);
             ClusterConfig config = ClusterFile.Read(Cli.Directory(parsed).ClusterFile);
             ReplicaInfo replica = config.Replicas[Cli.Replica(config, parsed.GetValue(id)!).Value];
-            return Report(LieProtocol.SendAsync(replica, lies, Timeout).GetAwaiter().GetResult()
-                ? null : ExplainSilence(replica));
+            return Report(Questions.Lie.AskAsync(config, replica, Timeout, lies).GetAwaiter().GetResult()
+                ? null : ExplainSilence(config, replica));
         });
         return command;
     }
@@ -115,9 +115,9 @@ internal static class FaultCommands
             string[] named = parsed.GetValue(ids)!;
             ReplicaId[] replicas = named.Length == 0
                 ? [.. config.Replicas.Select(r => r.Id)] : [.. named.Select(n => Cli.Replica(config, n))];
-            // Replicas of earlier releases cannot lie, and do not answer this.
+            // An unreplicated server cannot lie, and does not answer this.
             Task honest = Task.WhenAll(replicas.Select(r =>
-                LieProtocol.SendAsync(config.Replicas[r.Value], Lies.None, Timeout)));
+                Questions.Lie.AskAsync(config, config.Replicas[r.Value], Timeout, Lies.None)));
             string?[] problems = [.. replicas.Select(r => Send(config, r, 0, 0))];
             honest.GetAwaiter().GetResult();
             return Report(problems);
@@ -133,12 +133,12 @@ internal static class FaultCommands
     private static string? Send(ClusterConfig config, ReplicaId id, ulong from, ulong to)
     {
         ReplicaInfo replica = config.Replicas[id.Value];
-        MonitorAnswer? answer = MonitorClient.CutAsync(replica, from, to, Timeout).GetAwaiter().GetResult();
-        return answer is { } done && done.CutFrom == from && done.CutTo == to ? null : ExplainSilence(replica);
+        return Questions.Cut.AskAsync(config, replica, Timeout, new LinkCut(from, to)).GetAwaiter().GetResult()
+            ? null : ExplainSilence(config, replica);
     }
 
-    private static string ExplainSilence(ReplicaInfo replica) =>
-        MonitorClient.AskAsync(replica, Timeout).GetAwaiter().GetResult() is null
+    private static string ExplainSilence(ClusterConfig config, ReplicaInfo replica) =>
+        MonitorClient.AskAsync(config, replica, Timeout).GetAwaiter().GetResult() is null
             ? $"{replica.Id} cannot be reached"
             : $"{replica.Id} takes no faults: it was not started with BFS_TEST_FAULTS=1 in its environment";
 }

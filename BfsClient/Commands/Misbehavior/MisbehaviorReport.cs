@@ -45,10 +45,11 @@ internal sealed class MisbehaviorReport(ClusterConfig config, IReadOnlyList<Repl
     public static async Task<MisbehaviorReport> AskAsync(ClusterDirectory directory, ClusterConfig config,
         TimeSpan timeout)
     {
-        Task<ReplicaTestimony?[]> replicas = MisbehaviorProtocol.AskAllAsync(config, timeout);
+        Task<ReplicaTestimony?[]> replicas = Task.WhenAll(config.Replicas.Select(async replica =>
+            (await Questions.Testimony.AskAsync(config, replica, timeout))?.Unpack(config.N, ClockReport.WallNanos)));
         MountTestimony[] mounts = [.. (await LocalRelays.SnapshotsAsync(directory, config, timeout)).Select(relay =>
             new MountTestimony(new ClientId(relay.Client), relay.MountPoint, relay.Accusations))];
-        return new MisbehaviorReport(config, await replicas, mounts, MisbehaviorProtocol.WallNanos);
+        return new MisbehaviorReport(config, await replicas, mounts, ClockReport.WallNanos);
     }
 
     /// <summary>When a replica's last recovery was ordered, as a correct replica confirms.</summary>

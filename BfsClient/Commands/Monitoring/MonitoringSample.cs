@@ -12,7 +12,7 @@ namespace BfsClient.Commands.Monitoring;
 /// <summary>All that the page and the metrics show of one moment.</summary>
 internal sealed record MonitoringSample(ClusterStatus Status)
 {
-    /// <summary>By replica; null if it sent no report, as earlier releases do not.</summary>
+    /// <summary>By replica; null if it sent no report.</summary>
     public IReadOnlyList<LatencyReport?> Latencies { get; init; } = new LatencyReport?[Status.Config.N];
 
     /// <summary>Null if too few replicas report them.</summary>

@@ -5,7 +5,7 @@ namespace BfsClient.Commands.Monitoring;
 /// <summary>Numbers and phrases that several parts of the status page use.</summary>
 internal static class PageText
 {
-    public static Html Unknown => Html.Note("Unknown: too few replicas answer, or they are of an earlier release.");
+    public static Html Unknown => Html.Note("Unknown: too few replicas answer.");
 
     public static string Count(long count) => Invariant($"{count:N0}");
 

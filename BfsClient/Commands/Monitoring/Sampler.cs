@@ -41,7 +41,7 @@ internal sealed class Sampler(ClusterDirectory directory, ClusterConfig config, 
     /// <summary>Rates cover the time since the previous sample, or a short interval if there is none.</summary>
     private MonitoringSample Take()
     {
-        Task<LatencyReport?[]> latencies = LatencyProtocol.AskAllAsync(_config, StatusSample.Timeout);
+        Task<LatencyReport?[]> latencies = Questions.Latencies.AskAllAsync(_config, StatusSample.Timeout);
         Task<DriveSessions?> sessions = SessionQuery.AskAsync(_config, StatusSample.Timeout);
         Task<IReadOnlyList<RelaySnapshot>> mounts =
             LocalRelays.SnapshotsAsync(directory, _config, StatusSample.Timeout);

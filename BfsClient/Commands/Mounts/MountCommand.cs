@@ -214,7 +214,7 @@ internal static class MountCommand
     /// </summary>
     private static bool IsAboutToChangeVersion(ClusterConfig config)
     {
-        BuildReport?[] builds = MonitorClient.AskBuildsAsync(config, StatusSample.Interval).GetAwaiter().GetResult();
+        BuildReport?[] builds = Questions.Build.AskAllAsync(config, StatusSample.Interval).GetAwaiter().GetResult();
         int spoken = builds.Min(b => b?.Speaks ?? 0);
         return builds.Count(b => b?.InForce < spoken) >= config.WeakQuorum;
     }

@@ -15,11 +15,11 @@ internal static class MoveReport
     private static readonly TimeSpan RestartTimeout = TimeSpan.FromSeconds(15);
 
     /// <param name="replica">With its new address.</param>
-    public static string Of(ReplicaInfo replica)
+    public static string Of(ClusterConfig members, ReplicaInfo replica)
     {
         int id = replica.Id.Value;
         return $"replica {id} is at {UserText.Of(replica.Host)}, UDP and TCP port {replica.Port} from now on"
-            + (Returns(replica)
+            + (Returns(members, replica)
                 ? ", and answers there"
                 : ", but does not answer there yet. If that is another machine, stop the replica, copy cluster.json "
                     + $"and members/ there, and move replica-{id}/, keys/replica-{id}.key and any keys/"
@@ -29,11 +29,11 @@ internal static class MoveReport
     }
 
     /// <summary>A process that is older than this one may answer too, on all addresses; it is about to exit.</summary>
-    private static bool Returns(ReplicaInfo replica)
+    private static bool Returns(ClusterConfig members, ReplicaInfo replica)
     {
         using var self = Process.GetCurrentProcess();
         return Busy.Until($"waiting for replica {replica.Id.Value} at its new address",
-            () => MonitorClient.AskAsync(replica, AnswerTimeout).GetAwaiter().GetResult()?.UptimeMicros
+            () => MonitorClient.AskAsync(members, replica, AnswerTimeout).GetAwaiter().GetResult()?.UptimeMicros
                 < (DateTime.Now - self.StartTime).TotalMicroseconds,
             RestartTimeout, PollInterval);
     }

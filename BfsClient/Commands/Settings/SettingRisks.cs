@@ -21,12 +21,12 @@ internal static class SettingRisks
     {
         ClusterConfig after = TunableSettings.Apply(members, settings);
         if (after.MaxClockSkewMillis < members.MaxClockSkewMillis
-            && OfClocks(after, ClockProtocol.AskAllAsync(members, AnswerTimeout).GetAwaiter().GetResult()) is { } skew)
+            && OfClocks(after, ClockReport.AskAllAsync(members, AnswerTimeout).GetAwaiter().GetResult()) is { } skew)
         {
             yield return skew;
         }
         if (after.ViewChangeTimeoutMillis < members.ViewChangeTimeoutMillis
-            && OfLinks(after, MonitorClient.AskLinksAsync(members, AnswerTimeout).GetAwaiter().GetResult()) is { } slow)
+            && OfLinks(after, Questions.Links.AskAllAsync(members, AnswerTimeout).GetAwaiter().GetResult()) is { } slow)
         {
             yield return slow;
         }

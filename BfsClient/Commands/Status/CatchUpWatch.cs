@@ -104,7 +104,7 @@ internal sealed class CatchUpWatch(IReadOnlyList<int> replicas, TimeSpan began, 
     {
         if (sample.TransferOf(id) is { } transfer)
         {
-            // Earlier releases report only the pages.
+            // The pages count too, because the figures may not have arrived.
             return transfer.StalledMicros == 0 || transfer.Pages > _last?.TransferOf(id)?.Pages;
         }
         // Batches beyond the target bring it no nearer.

@@ -16,6 +16,6 @@ internal sealed record ClientCensus(int Places, int Taken, int Free, long? Mount
     {
         ClusterConfig members = status.Config;
         return new ClientCensus(members.Clients.Count, members.Clients.Count(client => client.Exists),
-            members.FreeClientPlaces(MisbehaviorProtocol.WallNanos).Count(), DriveState.ClientsMounted(status));
+            members.FreeClientPlaces(ClockReport.WallNanos).Count(), DriveState.ClientsMounted(status));
     }
 }

@@ -25,15 +25,15 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>Statistics of the links between replicas, by sender; null if it sent no report.</summary>
     public IReadOnlyList<LinkReport[]?> Links { get; init; } = new LinkReport[]?[Config.N];
 
-    /// <summary>Each replica's build; null if it sent no report, as earlier versions do not.</summary>
+    /// <summary>Each replica's build; null if it sent no report.</summary>
     public IReadOnlyList<BuildReport?> Builds { get; init; } = new BuildReport?[Config.N];
 
     public ClockSkew Clocks { get; init; } = new(Config, new ClockReport?[Config.N]);
 
-    /// <summary>By replica; null if it sent no report, as earlier versions do not.</summary>
+    /// <summary>By replica; null if it sent no report.</summary>
     public IReadOnlyList<HealthReport?> Reports { get; init; } = new HealthReport?[Config.N];
 
-    /// <summary>By replica; null if it sent none, as earlier versions do not.</summary>
+    /// <summary>By replica; null if it sent none.</summary>
     public IReadOnlyList<ReplicaFigures?> Figures { get; init; } = new ReplicaFigures?[Config.N];
 
     public MisbehaviorReport Misbehavior { get; init; } = MisbehaviorReport.None(Config);

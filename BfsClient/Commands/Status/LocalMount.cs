@@ -34,7 +34,7 @@ internal sealed record LocalMount(string MountPoint, bool IsAlive)
             .Where(entry => entry.Source == source || IsServed(entry))
             .Select(entry => new LocalMount(entry.MountPoint, IsServed(entry)))];
 
-        // A relay records its device just after mounting, and that of an earlier release never does.
+        // A relay records its device only just after mounting.
         bool IsServed(MountEntry entry) => relays.Any(relay =>
             relay.Device.Length > 0 ? relay.Device == entry.Device : relay.MountPoint == entry.MountPoint);
     }

@@ -52,9 +52,8 @@ internal sealed class ProgressWatch
     public static TimeSpan StallLimit(ClusterConfig config) =>
         TimeSpan.FromMilliseconds(Math.Max(5_000, 8.0 * config.ViewChangeTimeoutMillis));
 
-    /// <summary>For the next <see cref="HealthProtocol"/> query to a replica.</summary>
-    public long ProbeAt(int replica) => Result.WaitingSince is not null && _first.Answers[replica] is { } answer
-        ? answer.LastCommitted : HealthProtocol.NoProbe;
+    /// <summary>For the next <see cref="HealthQuery"/> to a replica; null if no probe is wanted.</summary>
+    public long? ProbeAt(int replica) => Result.WaitingSince is null ? null : _first.Answers[replica]?.LastCommitted;
 
     public void Add(ClusterStatus sample, TimeSpan now)
     {
@@ -62,7 +61,7 @@ internal sealed class ProgressWatch
         if (Result.WaitingSince is { } since)
         {
             bool advanced = HasAdvanced(_first, sample);
-            // Replicas of earlier builds and of BFT-PK cannot probe. Their connections have to do.
+            // Replicas of BFT-PK cannot probe. Their connections have to do.
             if (!advanced && sample.Answering.Count(i => sample.Reports[i] is not { CanProbe: true }
                 && sample.SeemsAble(i)) <= sample.Config.F)
             {

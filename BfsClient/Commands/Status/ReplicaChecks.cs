@@ -111,20 +111,19 @@ internal static class ReplicaChecks
     public static HealthCheck Versions(ClusterStatus status)
     {
         var found = new Findings(CheckNames.Versions);
-        IGrouping<int?, int>[] groups =
-            [.. status.Answering.GroupBy(i => status.Builds[i]?.Speaks).OrderByDescending(group => group.Key)];
+        int[] known = [.. status.Answering.Where(i => status.Builds[i] is not null)];
+        IGrouping<int, int>[] groups =
+            [.. known.GroupBy(i => status.Builds[i]!.Value.Speaks).OrderByDescending(group => group.Key)];
         if (groups is [var latest, _, ..])
         {
-            string upgrade =
-                $"install a later build for {Findings.Replicas([.. status.Answering.Except(latest)])}, one at a time";
+            string upgrade = $"install a later build for {Findings.Replicas([.. known.Except(latest)])}, one at a time";
             found.Warn("the versions are mixed: " + string.Join(", ", groups.Select(group =>
-                    $"{(group.Key is { } version ? $"protocol version {version}" : "an early release")} on "
-                    + Findings.Replicas([.. group]))),
+                    $"protocol version {group.Key} on {Findings.Replicas([.. group])}")),
                 latest.Count() > status.Liars ? upgrade
                 : $"if you have upgraded {Findings.Replicas([.. latest])}, {upgrade}");
         }
-        return groups is [{ Key: { } spoken }] ? found.Or($"all speak protocol version {spoken}")
-            : found.OrUnknown("not reported");
+        return groups is [var only] && known.Length == status.Reachable
+            ? found.Or($"all speak protocol version {only.Key}") : found.OrUnknown("not reported");
     }
 
     /// <summary>A recovery beside a missing replica, such as one that is being rebuilt, would stop the drive.</summary>

@@ -44,7 +44,7 @@ internal static class ReplicaConditions
     public static bool HasRunAWhile(this ClusterStatus status, int replica) =>
         status.Answers[replica]?.UptimeMicros >= PeerMonitor.LostMicros && !status.IsRecovering(replica);
 
-    /// <summary>The replicas that it says it has not heard lately. Earlier builds count forged messages too.</summary>
+    /// <summary>The replicas that it says it has not heard lately.</summary>
     public static IEnumerable<int> Unheard(this ClusterStatus status, int replica) =>
         Enumerable.Range(0, status.Config.N).Where(i => i != replica && (status.Reports[replica] is { } report
             ? report.Peers[i].SilenceMicros >= PeerMonitor.LostMicros

@@ -17,9 +17,6 @@ internal static class StatusSample
     /// <summary>Long enough to measure a rate.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(300);
 
-    /// <summary>For the queries that replicas of earlier builds never answer.</summary>
-    private static readonly TimeSpan DetailTimeout = TimeSpan.FromMilliseconds(500);
-
     private const int FirstPollMillis = 10;
     private const int MaxPollMillis = 160;
 
@@ -52,10 +49,10 @@ internal static class StatusSample
             ?? MonitorClient.AskAllAsync(config, Timeout).GetAwaiter().GetResult();
         Thread.Sleep(interval);
         IReadOnlyDictionary<int, MonitorLine> monitors = LocalMonitors.AskAll(directory, config, Timeout);
-        Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, DetailTimeout);
-        Task<ClockReport?[]> clocks = ClockProtocol.AskAllAsync(config, DetailTimeout);
-        Task<MisbehaviorReport> misbehavior = MisbehaviorReport.AskAsync(directory, config, DetailTimeout);
-        Sample[] samples = Task.WhenAll(config.Replicas.Select(r => AskAsync(r, config.N))).GetAwaiter().GetResult();
+        Task<LinkReport[]?[]> links = Questions.Links.AskAllAsync(config, Timeout);
+        Task<ClockReport?[]> clocks = ClockReport.AskAllAsync(config, Timeout);
+        Task<MisbehaviorReport> misbehavior = MisbehaviorReport.AskAsync(directory, config, Timeout);
+        Sample[] samples = Task.WhenAll(config.Replicas.Select(r => AskAsync(config, r))).GetAwaiter().GetResult();
         var status = new ClusterStatus(config, before, [.. samples.Select(s => s.Answer)])
         {
             ResponseTimes = [.. samples.Select(s => s.After)],
@@ -94,32 +91,23 @@ internal static class StatusSample
     /// <summary>Asks the replicas that have answered.</summary>
     public static Task<ReplicaFigures?[]> AskFiguresAsync(ClusterConfig config, MonitorAnswer?[] answers) =>
         Task.WhenAll(config.Replicas.Select(replica => answers[replica.Id.Value] is null
-            ? Task.FromResult<ReplicaFigures?>(null) : FiguresProtocol.AskAsync(replica, DetailTimeout)));
+            ? Task.FromResult<ReplicaFigures?>(null) : Questions.Figures.AskAsync(config, replica, Timeout)));
 
     private readonly record struct Sample(MonitorAnswer? Answer, TimeSpan After, BuildReport? Build,
         HealthReport? Report, ReplicaFigures? Figures);
 
-    private static async Task<Sample> AskAsync(ReplicaInfo replica, int n)
+    private static async Task<Sample> AskAsync(ClusterConfig config, ReplicaInfo replica)
     {
         var watch = Stopwatch.StartNew();
-        if (await MonitorClient.AskAsync(replica, Timeout).ConfigureAwait(false) is not { } answer)
+        if (await MonitorClient.AskAsync(config, replica, Timeout).ConfigureAwait(false) is not { } answer)
         {
             return default;
         }
         TimeSpan after = watch.Elapsed;
-        Task<HealthReport?> report = HealthProtocol.AskAsync(replica, n, HealthProtocol.NoProbe, DetailTimeout);
-        Task<ReplicaFigures?> figures = FiguresProtocol.AskAsync(replica, DetailTimeout);
-        BuildReport? build = await MonitorClient.AskBuildAsync(replica, DetailTimeout).ConfigureAwait(false);
-        if (build is null)
-        {
-            // It is of an earlier release only if it has neither stopped nor been slow just then.
-            if (await MonitorClient.AskAsync(replica, Timeout).ConfigureAwait(false) is null)
-            {
-                return default;
-            }
-            build = await MonitorClient.AskBuildAsync(replica, DetailTimeout).ConfigureAwait(false);
-        }
-        return new Sample(answer, after, build, await report.ConfigureAwait(false),
+        Task<BuildReport?> build = Questions.Build.AskAsync(config, replica, Timeout);
+        Task<HealthReport?> report = Questions.Health.AskAsync(config, replica, Timeout);
+        Task<ReplicaFigures?> figures = Questions.Figures.AskAsync(config, replica, Timeout);
+        return new Sample(answer, after, await build.ConfigureAwait(false), await report.ConfigureAwait(false),
             await figures.ConfigureAwait(false));
     }
 
@@ -140,13 +128,13 @@ internal static class StatusSample
             {
                 return default;
             }
-            HealthReport? report = await HealthProtocol
-                .AskAsync(replica, config.N, watch.ProbeAt(replica.Id.Value), DetailTimeout).ConfigureAwait(false);
+            var query = new HealthQuery(watch.ProbeAt(replica.Id.Value));
+            HealthReport? report =
+                await Questions.Health.AskAsync(config, replica, Timeout, query).ConfigureAwait(false);
             await Task.Delay(delayMillis).ConfigureAwait(false);
-            MonitorAnswer? answer = await MonitorClient.AskAsync(replica, Timeout).ConfigureAwait(false);
-            // An earlier release would cost a timeout in each round.
-            ReplicaFigures? figures = answer is null || first.Figures[replica.Id.Value] is null ? null
-                : await FiguresProtocol.AskAsync(replica, DetailTimeout).ConfigureAwait(false);
+            MonitorAnswer? answer = await MonitorClient.AskAsync(config, replica, Timeout).ConfigureAwait(false);
+            ReplicaFigures? figures = answer is null ? null
+                : await Questions.Figures.AskAsync(config, replica, Timeout).ConfigureAwait(false);
             return new Sample(answer, default, null, report, figures);
         }
     }
@@ -156,7 +144,7 @@ internal static class StatusSample
     {
         ClusterConfig config = status.Config;
         Task<HealthReport?[]> reports = Task.WhenAll(config.Replicas.Where(r => status.Reports[r.Id.Value] is not null)
-            .Select(r => HealthProtocol.AskAsync(r, config.N, HealthProtocol.NoProbe, DetailTimeout)));
+            .Select(r => Questions.Health.AskAsync(config, r, Timeout)));
         Dictionary<int, MonitorLine> monitors = LocalMonitors.AskAll(directory, config, Timeout).ToDictionary(
             now => now.Key,
             now => status.Monitors.GetValueOrDefault(now.Key) is { RecoveringSince: not null } then ? then : now.Value);

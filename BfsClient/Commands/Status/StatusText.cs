@@ -34,7 +34,7 @@ internal static class StatusText
             ["req/s", .. Cells(status, (replica, answer) => answer is null ? ""
                 : status.RequestsPerSecond(replica.Id).ToString("F0", CultureInfo.InvariantCulture))],
             ["build", .. Cells(status, (replica, answer) => answer is null ? ""
-                : status.Builds[replica.Id.Value]?.ShortBuild ?? "earlier")],
+                : status.Builds[replica.Id.Value]?.ShortBuild ?? "")],
         ];
         foreach (string name in s_lessImportant)
         {

@@ -49,7 +49,7 @@ internal sealed record TransferStatus(long Pages, long? PagesLeft, long? BytesPe
 
     private long TotalBytes => Claimed.Count(Pages + (PagesLeft ?? 0)) * PagedState.PageBytes;
 
-    /// <param name="figures">Null for an earlier release.</param>
+    /// <param name="figures">Null if they did not arrive.</param>
     /// <returns>Null if the replica fetches nothing.</returns>
     public static TransferStatus? Of(MonitorAnswer? answer, ReplicaFigures? figures)
     {

@@ -41,7 +41,7 @@ internal sealed class KeyWatch(EventLoop loop, BftClient client, Action<ulong> s
         {
             (ClusterConfig members, ulong own) = (client.Members, client.KeyCounter);
             _asking = members.Mode != ClusterMode.NoRep && client.HasWaited(StalledMicros)
-                ? Task.Run(() => KeyCounterProtocol.FindLaterAsync(members, client.Id, own, s_timeout)) : null;
+                ? Task.Run(() => SignedCounter.FindLaterAsync(members, client.Id, own, s_timeout)) : null;
         }
         Start();
     }

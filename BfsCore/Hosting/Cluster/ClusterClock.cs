@@ -9,7 +9,7 @@ internal readonly record struct ClusterClock(TimeSpan Offset)
     public long NowNanos => (DateTime.UtcNow + Offset - DateTime.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
 
     public static async Task<ClusterClock> AskAsync(ClusterConfig config) =>
-        Of(await ClockProtocol.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false), config.WeakQuorum);
+        Of(await ClockReport.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false), config.WeakQuorum);
 
     /// <summary>Corrects this machine's clock by no more than a correct replica says.</summary>
     /// <param name="witnesses">So many reports include a correct one.</param>

@@ -77,6 +77,11 @@ internal static class ClusterFields
             var value => Text(value),
         })));
 
+    /// <summary>What a replica with this configuration reports.</summary>
+    public static SettingsReport Report(ClusterConfig config) => new(
+        new OrderedDictionary<string, string>(Summary(config).Where(entry => IsFixed(entry.Key, config))),
+        TunableSettings.All.ToDictionary(setting => setting.Name, setting => setting.TextIn(config)));
+
     /// <summary>The fixed fields, down to paths such as "clients[1024].rootSquash".</summary>
     public static OrderedDictionary<string, string> Fixed(ClusterConfig config)
     {

@@ -150,8 +150,7 @@ internal static class MembershipClient
     /// <summary>Throws if so many replicas cannot grow that no quorum can reach the new size.</summary>
     private static async Task RequireRoomAsync(ClusterConfig config)
     {
-        HealthReport?[] reports = await Task.WhenAll(config.Replicas.Select(replica =>
-            HealthProtocol.AskAsync(replica, config.N, HealthProtocol.NoProbe, AnswerTimeout))).ConfigureAwait(false);
+        HealthReport?[] reports = await Questions.Health.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false);
         int[] unable = [.. Enumerable.Range(0, config.N).Where(id => reports[id] is { CannotGrow: true })];
         if (unable.Length > config.N - config.Quorum)
         {
@@ -173,7 +172,7 @@ internal static class MembershipClient
         var builds = new BuildReport?[members.N];
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(PollInterval).ConfigureAwait(false))
         {
-            builds = [.. (await MonitorClient.AskBuildsAsync(members, AnswerTimeout).ConfigureAwait(false))
+            builds = [.. (await Questions.Build.AskAllAsync(members, AnswerTimeout).ConfigureAwait(false))
                 .Zip(builds, (now, before) => now ?? before)];
             if (running.Count(id => (builds[id.Value]?.InForce ?? 0) < needed) <= members.F)
             {

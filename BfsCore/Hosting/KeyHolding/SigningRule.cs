@@ -23,7 +23,7 @@ internal static class SigningRule
             return U32(message, 8) == (uint)self.Value && IsGiven(U64(message, 16), lastCounter)
                 && IsGiven(U64(message, 24), lastCounter);
         }
-        if (KeyCounterProtocol.IsStatementOf(message, self) || RegistryPage.IsStatement(message))
+        if (SignedCounter.IsStatementOf(message, self) || RegistryPage.IsStatement(message))
         {
             return true;
         }

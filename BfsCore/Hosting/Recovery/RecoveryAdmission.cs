@@ -63,8 +63,7 @@ internal sealed class RecoveryAdmission(ReplicaId id, IMonitoredReplica replica)
         {
             return null;
         }
-        ReplicaFigures?[] figures = await Task.WhenAll(config.Replicas.Select(member =>
-            FiguresProtocol.AskAsync(member, FiguresTimeout))).ConfigureAwait(false);
+        ReplicaFigures?[] figures = await Questions.Figures.AskAllAsync(config, FiguresTimeout).ConfigureAwait(false);
         return new ChunkCensus(config, figures).Without(id);
     }
 

@@ -213,8 +213,8 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
             throw new MonitorException($"{problem}; its state stays in place, because only {suppliers} other replicas "
                 + $"can supply one and {present.Quorum} are needed: see bfs status");
         }
-        ReplicaFigures?[] figures = await Task.WhenAll(present.Replicas.Select(member =>
-            FiguresProtocol.AskAsync(member, OtherReplicas.AnswerTimeout))).ConfigureAwait(false);
+        ReplicaFigures?[] figures =
+            await Questions.Figures.AskAllAsync(present, OtherReplicas.AnswerTimeout).ConfigureAwait(false);
         bool areChunksNeeded = new ChunkCensus(present, figures).Without(id) is not null;
         string? aside = new StateArchive(directory, id).SetAside(leavesChunks: areChunksNeeded);
         _record = _record with { StateSetAside = aside };
@@ -263,7 +263,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
             {
                 return false;
             }
-            if (await MonitorClient.AskAsync(config.Replicas[id.Value], AnswerTimeout)
+            if (await MonitorClient.AskAsync(config, config.Replicas[id.Value], AnswerTimeout)
                 .ConfigureAwait(false) is { } answer && answer.Pid == pid)
             {
                 report = answer.Recovery;
@@ -282,7 +282,7 @@ internal sealed class RecoveryRun(MonitorConfig settings, ReplicaId id, IMonitor
     private async Task<bool> TransferAdvancesAsync(ClusterConfig config)
     {
         ReplicaFigures? figures =
-            await FiguresProtocol.AskAsync(config.Replicas[id.Value], AnswerTimeout).ConfigureAwait(false);
+            await Questions.Figures.AskAsync(config, config.Replicas[id.Value], AnswerTimeout).ConfigureAwait(false);
         return figures?[Figure.TransferStalledMicros] == 0;
     }
 

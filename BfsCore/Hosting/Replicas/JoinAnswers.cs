@@ -5,7 +5,7 @@ namespace BfsCore.Hosting.Replicas;
 /// <summary>Answers machines that run "bfs join": fellow founders, and the holders of invitations.</summary>
 /// <param name="members">Those in force.</param>
 internal sealed class JoinAnswers(ClusterDirectory directory, ReplicaId id, Func<ClusterConfig> members,
-    INetwork network) : IStatusQuery
+    INetwork network)
 {
     private readonly FounderRecord? _founder = FounderRecord.Read(directory, id);
     private readonly WelcomeDesk _desk = new();

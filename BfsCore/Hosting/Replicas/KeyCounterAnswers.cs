@@ -1,26 +1,27 @@
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// A replica's side of <see cref="KeyCounterProtocol"/>. A flood of queries costs one signature for each key that a
-/// client has announced.
+/// Answers with a <see cref="SignedCounter"/>. A flood of queries costs one signature for each key that a client has
+/// announced.
 /// </summary>
 internal sealed class KeyCounterAnswers(ClusterConfig config, ReplicaId id, IStableStore store, ISigner signer)
 {
-    private readonly (ulong Counter, byte[] Message)[] _signed = new (ulong, byte[])[config.Clients.Count];
+    private readonly SignedCounter?[] _signed = new SignedCounter?[config.Clients.Count];
 
-    /// <returns>Null unless the client is behind.</returns>
-    public byte[]? Answer(ClientId client, ulong asked)
+    public void AddTo(CallServer calls) => calls.On(Questions.KeyCounter, (query, _) => Answer(query));
+
+    private SignedCounter? Answer(CounterQuery query)
     {
-        int index = config.ClientIndex(client);
-        ulong counter = index < 0 ? 0 : store.LoadCounter(client.Value);
-        if (counter <= asked)
+        int index = config.ClientIndex(query.Client);
+        ulong counter = index < 0 ? 0 : store.LoadCounter(query.Client.Value);
+        if (counter <= query.Own)
         {
-            return null;
+            return SignedCounter.None;
         }
-        if (_signed[index].Counter != counter)
+        if (_signed[index]?.Counter != counter)
         {
-            _signed[index] = (counter, KeyCounterProtocol.SignAnswer(signer, id, client, counter));
+            _signed[index] = SignedCounter.Sign(signer, id, query.Client, counter);
         }
-        return _signed[index].Message;
+        return _signed[index];
     }
 }

@@ -9,8 +9,7 @@ namespace BfsCore.Hosting.Replicas;
 /// For tests and demonstrations (bfs fault lie): falsifies a replica's outgoing messages, under its own keys. Only a
 /// replica that was started for tests has it between its engine and its transport.
 /// </summary>
-internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogger logger)
-    : INetwork, ILinkMonitor, IStatusQuery
+internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogger logger) : INetwork, ILinkMonitor
 {
     /// <summary>The replica's, as soon as it exists.</summary>
     public ReplicaKeys? Keys { get; set; }
@@ -21,22 +20,15 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
 
     public bool CarriesBulk => network.CarriesBulk;
 
-    public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
+    public void AddTo(CallServer calls) => calls.On(Questions.Lie, (lies, _) =>
     {
-        if (!LieProtocol.TryReadCommand(message, out ulong nonce, out Lies lies))
-        {
-            return false;
-        }
         if (lies != Lies)
         {
             Lies = lies;
             logger.LogWarning("a test sets this replica's lies to: {Lies}", lies);
         }
-        Span<byte> answer = stackalloc byte[LieProtocol.SizeBytes];
-        LieProtocol.WriteAnswer(answer, nonce, lies);
-        network.Answer(source, answer);
         return true;
-    }
+    });
 
     public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
         network.SendToReplica(to, Lies == Lies.None ? message : Falsify(message));

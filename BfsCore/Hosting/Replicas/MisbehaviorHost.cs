@@ -5,10 +5,9 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>Logs and saves a replica's testimony, and answers queries for it.</summary>
-internal sealed class MisbehaviorHost : IStatusQuery
+internal sealed class MisbehaviorHost
 {
     private readonly Replica _replica;
-    private readonly INetwork _network;
     private readonly AccusationFile _file;
     private readonly AccusationLog _log;
 
@@ -19,11 +18,12 @@ internal sealed class MisbehaviorHost : IStatusQuery
     /// <summary>A slow disk must not hold up the event loop.</summary>
     private Task<bool> _saving = Task.FromResult(true);
 
-    public MisbehaviorHost(Replica replica, int n, INetwork network, string replicaDirectory, ILogger logger)
+    public MisbehaviorHost(Replica replica, int n, string replicaDirectory, ILogger logger)
     {
-        (_replica, _network, _log) = (replica, network, new AccusationLog(logger));
+        _replica = replica;
+        _log = new AccusationLog(logger);
         _file = new AccusationFile(replicaDirectory, n);
-        long now = MisbehaviorProtocol.WallNanos;
+        long now = ClockReport.WallNanos;
         replica.Testifier.Restore(_file.Load(now));
         _testimony = replica.Testifier.Testify(now);
         _saved = _testimony.Claims;
@@ -31,7 +31,7 @@ internal sealed class MisbehaviorHost : IStatusQuery
 
     public void OnSecond()
     {
-        long now = MisbehaviorProtocol.WallNanos;
+        long now = ClockReport.WallNanos;
         _testimony = _replica.Testifier.Testify(now);
         foreach (Claim claim in _testimony.Claims)
         {
@@ -44,15 +44,6 @@ internal sealed class MisbehaviorHost : IStatusQuery
         }
     }
 
-    public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
-    {
-        if (!MisbehaviorProtocol.TryReadQuery(message, out ulong nonce))
-        {
-            return false;
-        }
-        Span<byte> answer = stackalloc byte[MisbehaviorProtocol.SizeBytes];
-        MisbehaviorProtocol.WriteAnswer(answer, nonce, _replica.Id, _testimony, MisbehaviorProtocol.WallNanos);
-        _network.Answer(source, answer);
-        return true;
-    }
+    public void AddTo(CallServer calls) =>
+        calls.On(Questions.Testimony, (_, _) => PackedTestimony.Of(_testimony, ClockReport.WallNanos));
 }

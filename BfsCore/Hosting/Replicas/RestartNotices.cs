@@ -9,10 +9,10 @@ namespace BfsCore.Hosting.Replicas;
 ///
 /// It has the header of <see cref="MonitorProtocol"/>, with kind 34 and the sender's id as the nonce, then the MAC.
 /// </summary>
-internal sealed class RestartNotices(Replica replica, int n, INetwork network, Func<long> nowMicros) : IStatusQuery
+internal sealed class RestartNotices(Replica replica, int n, INetwork network, Func<long> nowMicros)
 {
     private const ushort Kind = 34;
-    private const int HeaderBytes = 16;
+    private const int HeaderBytes = MonitorProtocol.HeaderBytes;
     private const int SizeBytes = HeaderBytes + MessageHeader.TagBytes;
 
     /// <summary>A replica's last messages may be handled after its notice.</summary>
@@ -34,7 +34,7 @@ internal sealed class RestartNotices(Replica replica, int n, INetwork network, F
         }
     }
 
-    public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
+    public bool TryReceive(ReadOnlySpan<byte> message)
     {
         if (!MonitorProtocol.TryReadHeader(message, Kind, SizeBytes, out ulong sender))
         {

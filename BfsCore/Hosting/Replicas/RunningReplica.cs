@@ -21,13 +21,13 @@ namespace BfsCore.Hosting.Replicas;
 internal readonly record struct ReplicaStart(bool Recovers, bool VotesAnyway, bool HoldsKey);
 
 /// <summary>
-/// Hosts a replica's engine, service, storage and transport on one event loop. Also answers status queries, which the
-/// engine never sees.
+/// Hosts a replica's engine, service, storage and transport on one event loop. Also answers calls, which the engine
+/// never sees.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandler, ILoopClient, IDisposable
 {
-    /// <summary>"1" lets anybody who reaches the port cut links and make the replica lie. For tests only.</summary>
+    /// <summary>"1" lets any machine with cluster.json cut links and make the replica lie. For tests only.</summary>
     public const string TestFaultsVariable = "BFS_TEST_FAULTS";
 
     /// <summary>The protocol version that the replica announces, to pose as a later build. For tests only.</summary>
@@ -68,21 +68,20 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
     private readonly Replica? _replica;
     private readonly ReplicaEventLog? _events;
     private readonly ReplicaCounters _counters;
-    private readonly KeyCounterAnswers? _keyCounters;
     private readonly MisbehaviorHost? _misbehavior;
     private readonly RestartNotices? _restarts;
     private readonly SessionAnswers? _sessions;
-    private readonly FiguresQuery _figures;
-    private readonly List<IStatusQuery> _queries = [];
+    private readonly FigureMeter _figures;
+    private readonly CallServer _calls;
+    private readonly JoinAnswers _joins;
     private readonly ChangeWatch _changes;
     private readonly long[] _heardMicros;
-    private readonly byte[] _answer = new byte[MonitorProtocol.AnswerBytes];
     private readonly long _startMicros;
     private readonly bool _testFaults = Environment.GetEnvironmentVariable(TestFaultsVariable) == "1";
     private readonly int _speaks =
         int.TryParse(Environment.GetEnvironmentVariable(TestVersionVariable), out int version)
             ? version : ProtocolVersion.Latest;
-    private (ulong From, ulong To) _cut;
+    private LinkCut _cut;
     private long _nowMicros;
 
     /// <summary>How much transfers had done when that last changed, or at the start.</summary>
@@ -109,6 +108,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
         _config = ClusterFile.Read(directory.ClusterFile);
         ReplicaStartException.RequireReplica(directory, _config, id);
         ExpectedState.Require(directory, _config, id);
+        _calls = new CallServer(_config, id);
         Directory.CreateDirectory(directory.Replica(id));
         _lock = ProcessLock.TryTake(directory.PidFile(id)) ?? throw new ReplicaStartException(
             $"replica {id.Value} runs already as process {ProcessLock.HolderOf(directory.PidFile(id))} "
@@ -158,7 +158,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
                     : _ownSigner = FileSigner.ForReplica(directory, _config, id);
                 FileStableStore store = ReadState(() =>
                     new FileStableStore(directory.StableStore(id), _config.PrincipalCount));
-                _keyCounters = new KeyCounterAnswers(_config, id, store, signer);
+                new KeyCounterAnswers(_config, id, store, signer).AddTo(_calls);
                 LyingNetwork? liar = _testFaults ? new LyingNetwork(_transport, _config, logger) : null;
                 INetwork network = (INetwork?)liar ?? _transport;
                 IService instance = service.Create(_config);
@@ -179,14 +179,14 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
                 };
                 (_engine, _counters) = (_replica, _replica.Counters);
                 _sessions = new SessionAnswers(_config, _replica, instance, store, signer, _transport, _loop);
-                _queries.Add(_sessions);
-                _misbehavior = new MisbehaviorHost(_replica, _config.N, _transport, directory.Replica(id), logger);
-                _queries.Add(_misbehavior);
-                _queries.Add(_restarts = new RestartNotices(_replica, _config.N, _transport, () => _nowMicros));
+                _sessions.AddTo(_calls);
+                _misbehavior = new MisbehaviorHost(_replica, _config.N, directory.Replica(id), logger);
+                _misbehavior.AddTo(_calls);
+                _restarts = new RestartNotices(_replica, _config.N, _transport, () => _nowMicros);
                 if (liar is not null)
                 {
                     liar.Keys = _replica.Keys;
-                    _queries.Add(liar);
+                    liar.AddTo(_calls);
                 }
                 _storage.Pages.BeforeInstall = _damage.OnPageReplaced;
                 if (start.Recovers)
@@ -235,12 +235,16 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
             });
             throw;
         }
-        _queries.Add(new HostQueries(id, _config, _transport, _loop, _replica, _speaks, _counters,
-            _saver.SyncLatency));
-        _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
-        _queries.Add(_figures = new FiguresQuery(id, _transport, _loop, _replica, _saver, () => Scrubbing, _chunks,
-            _sessions));
-        _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
+        _calls.On(Questions.Status, (_, _) => Describe());
+        if (_testFaults)
+        {
+            _calls.On(Questions.Cut, (cut, _) => CutLinks(cut));
+        }
+        new HostAnswers(_config, _transport, _loop, _replica, _speaks, _counters, _saver.SyncLatency, _restarts)
+            .AddTo(_calls);
+        _figures = new FigureMeter(_transport, _loop, _replica, _saver, () => Scrubbing, _chunks, _sessions);
+        _figures.AddTo(_calls);
+        _joins = new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport);
         _monitor = channel is null ? null : new(channel, _loop, _replica, _scrubber, _damage, Describe, logger);
         _scrubber?.CheckEnded = pages => _monitor?.OnCheckEnded(pages);
         _chunks?.Audit.DamageFound = slot => _monitor?.OnDamagedFragment(slot);
@@ -285,7 +289,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
         }
         if (_testFaults)
         {
-            _logger.LogWarning("{Variable} is set: whoever reaches this port can cut links and make it lie",
+            _logger.LogWarning("{Variable} is set: whoever has cluster.json can cut links and make it lie",
                 TestFaultsVariable);
         }
         if (_signer is not null)
@@ -492,44 +496,27 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
 
     private void AnswerMonitor(ReadOnlySpan<byte> message, SourceAddress source)
     {
-        foreach (IStatusQuery query in _queries)
+        if (_calls.Answer(message, source) is { } answer)
         {
-            if (query.TryAnswer(message, source))
-            {
-                return;
-            }
+            _transport.Answer(source, answer);
         }
-        if (KeyCounterProtocol.TryReadQuery(message, out ClientId client, out ulong asked))
+        else if (_restarts?.TryReceive(message) != true)
         {
-            if (_keyCounters?.Answer(client, asked) is { } later)
-            {
-                _transport.Answer(source, later);
-            }
-            return;
-        }
-        bool isQuery = MonitorProtocol.TryReadQuery(message, out ulong nonce);
-        if (!isQuery && _testFaults && MonitorProtocol.TryReadCut(message, out nonce, out ulong from, out ulong to))
-        {
-            CutLinks(from, to);
-            isQuery = true;
-        }
-        if (isQuery)
-        {
-            MonitorProtocol.WriteAnswer(_answer, nonce, Describe());
-            _transport.Answer(source, _answer);
+            _joins.TryAnswer(message, source);
         }
     }
 
-    private void CutLinks(ulong from, ulong to)
+    private bool CutLinks(LinkCut cut)
     {
         // A retransmitted command changes nothing.
-        if (_cut != (from, to))
+        if (_cut != cut)
         {
-            _cut = (from, to);
-            _transport.CutLinks(from, to);
-            _logger.LogWarning("a test cuts the links from {From:x} and to {To:x} (one bit for each replica)", from,
-                to);
+            _cut = cut;
+            _transport.CutLinks(cut.From, cut.To);
+            _logger.LogWarning("a test cuts the links from {From:x} and to {To:x} (one bit for each replica)", cut.From,
+                cut.To);
         }
+        return true;
     }
 
     /// <summary>Describes what pages belong to, unless that meets more damage.</summary>

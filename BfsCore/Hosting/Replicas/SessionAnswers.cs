@@ -5,18 +5,19 @@ using BfsCore.State;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>A replica's side of <see cref="SessionProtocol"/>.</summary>
-internal sealed class SessionAnswers : IStatusQuery
+/// <summary>A replica's side of <see cref="SessionQuery"/>.</summary>
+internal sealed class SessionAnswers
 {
-    /// <summary>Reports for members that are cached, for their later chunks.</summary>
+    /// <summary>Reports for members that are cached, for retransmitted queries.</summary>
     private const int MaxCached = 8;
 
     /// <summary>Reports are made at this interval on average: those for members, and the public one.</summary>
     private const long ReportMicros = 200_000;
 
-    /// <summary>Anybody may ask for the facts, and reading many quotas takes milliseconds.</summary>
+    /// <summary>Every status asks for the facts, and reading many quotas takes milliseconds.</summary>
     private const long FactsMicros = 1_000_000;
 
+    private readonly ClusterConfig _config;
     private readonly Replica _replica;
     private readonly ISessionState? _service;
     private readonly UdpTransport _transport;
@@ -24,8 +25,8 @@ internal sealed class SessionAnswers : IStatusQuery
     private readonly AcceptedTickets _tickets;
     private readonly ClientPresence _presence;
     private readonly AnswerBudget _budget = new(1, MaxCached, perPeriod: 1, ReportMicros);
-    private readonly Queue<(SessionCipher Cipher, ulong Id, byte[] Report)> _cached = new();
-    private byte[]? _public;
+    private readonly Queue<(CallCipher Cipher, ulong Id, byte[] Report)> _cached = new();
+    private SessionReport? _public;
     private long _publicMicros = -ReportMicros;
     private DriveFacts? _facts;
     private long _factsMicros = -FactsMicros;
@@ -34,6 +35,7 @@ internal sealed class SessionAnswers : IStatusQuery
         UdpTransport transport, EventLoop loop)
     {
         (_replica, _service, _transport, _loop) = (replica, service as ISessionState, transport, loop);
+        _config = config;
         _tickets = new AcceptedTickets(signer);
         _presence = new ClientPresence([.. config.Clients.Select(client => client.Id)],
             client => store.LoadCounter(client.Value));
@@ -44,20 +46,19 @@ internal sealed class SessionAnswers : IStatusQuery
 
     private long NowMicros => _loop.Now.MonotonicMicros;
 
-    public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
+    public void AddTo(CallServer calls)
     {
-        if (SessionProtocol.IsBeacon(message, out ReadOnlySpan<byte> ticket))
+        calls.On(SessionQuery.Sessions, (_, _) => PublicReport());
+        // An administrator's key gives no right to see the names of files.
+        calls.On(SessionQuery.MemberSessions, (call, _) => MemberReport(call, Topic.MemberSessions,
+            principal => Sessions(forMember: principal >= 0, ClientOf(principal), hasTicket: true)));
+        calls.On(SessionQuery.Snapshots, (call, _) => MemberReport(call, Topic.Snapshots,
+            principal => Snapshots(ClientOf(principal))));
+        calls.On(SessionQuery.Beacon, (call, source) =>
         {
-            if (_tickets.Find(ticket, _replica.MembersInForce, NowMicros) is { } cipher
-                && SessionProtocol.OpenBeacon(message, cipher) is { } beacon
-                && _replica.MembersInForce.FindClient(new ClientId(SessionTicket.PrincipalOf(ticket))) is { } client
-                && ClientCounters.IsOf(beacon.KeyCounter, client.Generation))
-            {
-                _presence.NoteBeacon(client.Id, beacon, _transport.HostOf(source), NowMicros);
-            }
-            return true;
-        }
-        return TryAnswer(ReportKind.Sessions, message, source) || TryAnswer(ReportKind.Snapshots, message, source);
+            OnBeacon(call, source);
+            return null;
+        });
     }
 
     /// <returns>Null if the service is no drive, and while its state cannot be read.</returns>
@@ -71,23 +72,17 @@ internal sealed class SessionAnswers : IStatusQuery
         return _facts;
     }
 
-    private bool TryAnswer(ReportKind kind, ReadOnlySpan<byte> message, SourceAddress source)
+    private ClientInfo? ClientOf(int principal) => _replica.MembersInForce.FindClient(new ClientId(principal));
+
+    private void OnBeacon(MemberCall call, SourceAddress source)
     {
-        if (!SessionProtocol.TryReadQuery(message, out ulong nonce, out int offset, out ulong id,
-            out ReadOnlySpan<byte> ticket, kind))
+        if (_tickets.Find(call.Ticket, _replica.MembersInForce, NowMicros) is { } cipher
+            && SessionQuery.Open<Beacon>(call.Contents, cipher, call, Topic.Beacon) is { } beacon
+            && ClientOf(SessionTicket.PrincipalOf(call.Ticket)) is { } client
+            && ClientCounters.IsOf(beacon.KeyCounter, client.Generation))
         {
-            return false;
+            _presence.NoteBeacon(client.Id, beacon.Bounded(), _transport.HostOf(source), NowMicros);
         }
-        bool isNew = offset == 0;
-        byte[]? report = ticket.IsEmpty && kind == ReportKind.Sessions ? PublicReport(isNew)
-            : MemberReport(kind, ticket, id, isNew);
-        if (report is not null && offset >= 0 && offset < report.Length)
-        {
-            Span<byte> answer = stackalloc byte[SessionProtocol.SizeBytes];
-            SessionProtocol.WriteAnswer(answer, nonce, report, offset);
-            _transport.Answer(source, answer);
-        }
-        return true;
     }
 
     private void OnSecond()
@@ -97,59 +92,54 @@ internal sealed class SessionAnswers : IStatusQuery
         _loop.AddTimer(TimeSpan.FromSeconds(1), OnSecond);
     }
 
-    private byte[]? PublicReport(bool isNew)
+    private SessionReport? PublicReport()
     {
-        if (isNew && NowMicros - _publicMicros >= ReportMicros)
+        if (NowMicros - _publicMicros >= ReportMicros)
         {
             _publicMicros = NowMicros;
-            _public = Read(() => Sessions(forMember: false, asker: null)) is { } plain
-                ? SessionCipher.Public.Seal(plain, SessionProtocol.ContextOf(0)) : null;
+            _public = Read(() => Sessions(forMember: false, asker: null));
         }
         return _public;
     }
 
-    private byte[]? MemberReport(ReportKind kind, ReadOnlySpan<byte> ticket, ulong id, bool isNew)
+    /// <param name="report">Gets the principal that asks.</param>
+    private byte[]? MemberReport<T>(MemberCall call, Topic topic, Func<int, T?> report) where T : class
     {
-        ClusterConfig members = _replica.MembersInForce;
-        if (ticket.IsEmpty || _tickets.Find(ticket, members, NowMicros) is not { } cipher)
+        if (_tickets.Find(call.Ticket, _replica.MembersInForce, NowMicros) is not { } cipher)
         {
             return null;
         }
-        int principal = SessionTicket.PrincipalOf(ticket);
-        ClientInfo? asker = members.FindClient(new ClientId(principal));
-        byte[]? report = _cached.FirstOrDefault(cached => cached.Cipher == cipher && cached.Id == id).Report;
-        if (report is null && isNew && _budget.TrySpend(new ReplicaId(0), 1, NowMicros)
-            && Read(() => kind == ReportKind.Snapshots ? Snapshots(asker)
-                // An administrator's key gives no right to see the names of files.
-                : Sessions(forMember: principal >= 0, asker, hasTicket: true)) is { } plain)
+        byte[]? answer = _cached.FirstOrDefault(cached => cached.Cipher == cipher && cached.Id == call.Id).Report;
+        if (answer is null && _budget.TrySpend(new ReplicaId(0), 1, NowMicros)
+            && Read(() => report(SessionTicket.PrincipalOf(call.Ticket))) is { } plain)
         {
-            report = cipher.Seal(plain, SessionProtocol.ContextOf(id));
-            _cached.Enqueue((cipher, id, report));
+            answer = SessionQuery.Seal(plain, cipher, call, topic);
+            _cached.Enqueue((cipher, call.Id, answer));
             if (_cached.Count > MaxCached)
             {
                 _cached.Dequeue();
             }
         }
-        return report;
+        return answer;
     }
 
-    private byte[] Sessions(bool forMember, ClientInfo? asker, bool hasTicket = false)
+    private SessionReport? Sessions(bool forMember, ClientInfo? asker, bool hasTicket = false)
     {
         SessionReport held = _service?.ReadSessions(forMember, asker) ?? new SessionReport([], []);
         IEnumerable<ClientSession> sessions = _presence.AddTo(held.Clients, forMember, NowMicros, hasTicket)
             .Where(session => asker is not { IsConfined: true }
                 || _replica.MembersInForce.FindClient(session.Client)?.KeyOwner == asker.KeyOwner);
-        return (held with { Clients = [.. sessions] }).Encode();
+        return (held with { Clients = [.. sessions] }).Bounded(_config);
     }
 
-    private byte[]? Snapshots(ClientInfo? asker)
+    private SnapshotReport? Snapshots(ClientInfo? asker)
     {
         if (_service?.ReadSnapshots(_replica.VersionInForce ?? 0, _loop.Now.WallNanos) is not { } list)
         {
             return null;
         }
-        return asker is { IsConfined: true } ? new SnapshotReport(list.ForConfinedClient(), []).Encode()
-            : new SnapshotReport(list, _presence.SnapshotMounts(NowMicros)).Encode();
+        return asker is { IsConfined: true } ? new SnapshotReport(list.ForConfinedClient(), [])
+            : new SnapshotReport(list, [.. _presence.SnapshotMounts(NowMicros).Take(SnapshotReport.MaxMounts)]);
     }
 
     /// <returns>Null while the state cannot be read.</returns>

@@ -33,8 +33,9 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
         var files = new StateFiles(directory.Replica(id));
         if ((files.HasImage ? ReadCopy(config) : null) is not { } copy)
         {
-            return ContradictionOfOthers(config, await AskAsync(config).ConfigureAwait(false))
-                ?? files.FirstMismatch(config);
+            Task<int[]> refusing = FindRefusingAsync(config);
+            return ContradictionOfOthers(config, await AskAsync(config).ConfigureAwait(false),
+                await refusing.ConfigureAwait(false)) ?? files.FirstMismatch(config);
         }
         if (ContradictionOfCopy(config, copy) is { } problem
             // Even where nobody lies, one other replica may be a blank one with the same mistake.
@@ -113,26 +114,37 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
     /// <summary>The other replicas' fixed fields.</summary>
     private async Task<(int Id, IReadOnlyDictionary<string, string> Fields)[]> AskAsync(ClusterConfig config)
     {
-        SettingsReport?[] reports = await SettingsProtocol.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false);
-        // If this replica's own address answers for other keys, another cluster has these ports.
-        return reports[id.Value] is { } own
-            && ValueOf(own.Fixed, "replicas") != ValueOf(SettingsReport.Of(config).Fixed, "replicas") ? []
-            : [.. reports.Index().Where(r => r.Index != id.Value && r.Item is not null)
-                .Select(r => (r.Index, r.Item!.Fixed))];
+        SettingsReport?[] reports = await Questions.Settings.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false);
+        return [.. reports.Index().Where(r => r.Index != id.Value && r.Item is not null)
+            .Select(r => (r.Index, r.Item!.Fixed))];
+    }
+
+    /// <summary>The other replicas that do not tell their fields, because their files have other keys.</summary>
+    private async Task<int[]> FindRefusingAsync(ClusterConfig config)
+    {
+        bool[] refuses = await Task.WhenAll(config.Replicas.Select(replica =>
+            Call.IsRefusedAsync(config, replica, AnswerTimeout))).ConfigureAwait(false);
+        // If this replica's own address refuses too, another cluster has these ports.
+        return refuses[id.Value] ? [] : [.. Enumerable.Range(0, config.N).Where(i => refuses[i])];
     }
 
     private static int Confirmations(ClusterConfig config,
         (int Id, IReadOnlyDictionary<string, string> Fields)[] others) =>
-        others.Count(other => !Differing(SettingsReport.Of(config).Fixed, other.Fields).Any());
+        others.Count(other => !Differing(ClusterFields.Report(config).Fixed, other.Fields).Any());
 
     private string? ContradictionOfOthers(ClusterConfig config,
-        (int Id, IReadOnlyDictionary<string, string> Fields)[] others)
+        (int Id, IReadOnlyDictionary<string, string> Fields)[] others, int[] refusing)
     {
         if (Confirmations(config, others) >= config.WeakQuorum)
         {
             return null;
         }
-        IReadOnlyDictionary<string, string> own = SettingsReport.Of(config).Fixed;
+        if (refusing.Length >= config.WeakQuorum)
+        {
+            return $"{directory.ClusterFile} differs from that of replicas {string.Join(", ", refusing)}: it has other "
+                + "keys of replicas or administrators. Copy cluster.json from one of their machines";
+        }
+        IReadOnlyDictionary<string, string> own = ClusterFields.Report(config).Fixed;
         foreach ((_, IReadOnlyDictionary<string, string> theirs) in others)
         {
             int[] agreeing = [.. others.Where(other => !Differing(theirs, other.Fields).Any()).Select(o => o.Id)];

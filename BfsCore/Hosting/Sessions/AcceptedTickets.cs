@@ -3,8 +3,8 @@ using BfsCore.Replication;
 namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
-/// A replica's cache of verified tickets. Anybody can send forged ones, so verifications are limited in rate; a flood
-/// delays new tickets, and affects none that is known.
+/// A replica's cache of verified tickets. Any machine with cluster.json can send forged ones, so verifications are
+/// limited in rate; a flood delays new tickets, and affects none that is known.
 /// </summary>
 internal sealed class AcceptedTickets(ISigner signer)
 {
@@ -20,8 +20,12 @@ internal sealed class AcceptedTickets(ISigner signer)
     private readonly Dictionary<int, List<Entry>> _entries = [];
 
     /// <returns>Null unless the ticket is that of a present member.</returns>
-    public SessionCipher? Find(ReadOnlySpan<byte> ticket, ClusterConfig members, long nowMicros)
+    public CallCipher? Find(ReadOnlySpan<byte> ticket, ClusterConfig members, long nowMicros)
     {
+        if (ticket.Length != SessionTicket.SizeBytes)
+        {
+            return null;
+        }
         int principal = SessionTicket.PrincipalOf(ticket);
         ReadOnlyMemory<byte> key = KeyOf(principal, members);
         if (key.IsEmpty)
@@ -64,5 +68,5 @@ internal sealed class AcceptedTickets(ISigner signer)
         return members.FindClient(new ClientId(principal)) is { Exists: true } client ? client.PublicKey : default;
     }
 
-    private sealed record Entry(byte[] Ticket, ReadOnlyMemory<byte> PublicKey, SessionCipher Cipher);
+    private sealed record Entry(byte[] Ticket, ReadOnlyMemory<byte> PublicKey, CallCipher Cipher);
 }

@@ -19,21 +19,21 @@ internal sealed class BeaconSender(SessionTicket ticket, string host, string mou
     public Task SendAsync(ClusterConfig members, ulong keyCounter, bool isMounted)
     {
         var beacon = new Beacon(keyCounter, ++_serial, isMounted, host, mountPoint, snapshot, ProtocolVersion.Latest);
-        return Task.Run(() => Task.WhenAll(members.Replicas.Select(replica => SendAsync(replica, beacon))));
+        return Task.Run(() => Task.WhenAll(members.Replicas.Select(replica => SendAsync(members, replica, beacon))));
     }
 
     /// <summary>Tells the replicas that the key is free again, before the process ends.</summary>
     public void End(ClusterConfig members, ulong keyCounter) =>
         Task.WaitAny([SendAsync(members, keyCounter, isMounted: false)], s_farewellTimeout);
 
-    private Task SendAsync(ReplicaInfo replica, Beacon beacon)
+    private Task SendAsync(ClusterConfig members, ReplicaInfo replica, Beacon beacon)
     {
         if (ticket.CipherFor(replica) is not { } cipher)
         {
             return Task.CompletedTask;
         }
-        byte[] datagram = SessionProtocol.WriteBeacon(beacon, ticket, cipher);
-        return MonitorClient.ExchangeAsync<object>(replica, datagram.Length, s_noWait,
-            (message, _) => datagram.CopyTo(message), (_, _) => null);
+        var call = new MemberCall(ticket.Bytes.ToArray(), Id: 0);
+        return SessionQuery.Beacon.AskAsync(members, replica, s_noWait,
+            call with { Contents = SessionQuery.Seal(beacon.Bounded(), cipher, call, Topic.Beacon) });
     }
 }

@@ -1,8 +1,8 @@
 namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
-/// When a replica last heard each client, by its beacons or, for mounts of earlier releases and programs that use the
-/// library, by its key refreshes. It is not part of the state, and starts empty.
+/// When a replica last heard each client, by its beacons or, for programs that use the library, by its key
+/// refreshes. It is not part of the state, and starts empty.
 /// </summary>
 /// <param name="counterOf">The counter of a client's last accepted NEW-KEY.</param>
 internal sealed class ClientPresence(IReadOnlyList<ClientId> clients, Func<ClientId, ulong> counterOf)

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace BfsCore.Hosting.Sessions;
 
 /// <summary>Who uses the drive, as the replicas say.</summary>
@@ -54,7 +56,8 @@ internal sealed record DriveSessions(int Answers, IReadOnlyList<ClientSession> C
 }
 
 /// <summary>One client's session. Its name is in the configuration.</summary>
-internal sealed record ClientSession(ClientId Client)
+/// <param name="Client">Required, so that a liar's JSON cannot make an object of every three bytes.</param>
+internal sealed record ClientSession([property: JsonRequired] ClientId Client)
 {
     /// <summary>It has been heard lately, and has not unmounted.</summary>
     public bool IsMounted { get; init; }
@@ -95,5 +98,5 @@ internal sealed record ClientSession(ClientId Client)
 /// <param name="Path">From the drive's root, printable; null if it is unknown, or hidden from the asker.</param>
 /// <param name="IsFlock">Of flock(2), and not of fcntl(2).</param>
 /// <param name="Last">The last byte; from <see cref="long.MaxValue"/> on, the end of the file.</param>
-internal sealed record SessionLock(ClientId Client, uint Inode, string? Path, bool IsExclusive, bool IsFlock,
-    ulong First, ulong Last);
+internal sealed record SessionLock([property: JsonRequired] ClientId Client, uint Inode, string? Path,
+    bool IsExclusive, bool IsFlock, ulong First, ulong Last);

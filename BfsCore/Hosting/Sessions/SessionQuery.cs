@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using System.Security.Cryptography;
+using System.Text.Json.Serialization;
 
 namespace BfsCore.Hosting.Sessions;
 
@@ -9,10 +9,27 @@ namespace BfsCore.Hosting.Sessions;
 /// </summary>
 internal static class SessionQuery
 {
-    private const int ChunksInFlight = 16;
+    /// <summary>For the further parts of a long report. This bounds what a slow liar can cost.</summary>
+    private const int RestTimeouts = 3;
 
-    /// <summary>A long report gets so many timeouts in all, which bounds what a slow liar can cost.</summary>
-    private const int MaxTimeouts = 3;
+    /// <summary>Without locks, hosts and addresses.</summary>
+    public static Question<NoArguments, SessionReport> Sessions { get; } =
+        new(Topic.Sessions, SessionJson.Default, (report, config) => report.Bounded(config))
+        {
+            MaxBytes = config => SessionReport.MaxBytes(config.Clients.Count, forMember: false),
+            RestTimeouts = RestTimeouts,
+        };
+
+    /// <summary>The answer is a sealed <see cref="SessionReport"/>.</summary>
+    public static Question<MemberCall, byte[]> MemberSessions { get; } =
+        ForMembers(Topic.MemberSessions, config => SessionReport.MaxBytes(config.Clients.Count, forMember: true));
+
+    /// <summary>The answer is a sealed <see cref="SnapshotReport"/>.</summary>
+    public static Question<MemberCall, byte[]> Snapshots { get; } =
+        ForMembers(Topic.Snapshots, _ => SnapshotReport.MaxBytes);
+
+    /// <summary>The contents are a <see cref="Sessions.Beacon"/>, and there is no answer.</summary>
+    public static Question<MemberCall, byte[]> Beacon { get; } = ForMembers(Topic.Beacon, _ => 0);
 
     /// <param name="timeout">How long to wait for a replica that does not answer.</param>
     /// <param name="ticket">Without one, the answer has no locks, hosts or addresses.</param>
@@ -20,53 +37,56 @@ internal static class SessionQuery
     public static async Task<DriveSessions?> AskAsync(ClusterConfig config, TimeSpan timeout,
         SessionTicket? ticket = null)
     {
-        int maxBytes = SessionCipher.OverheadBytes + SessionReport.MaxBytes(config.Clients.Count, ticket is not null);
-        byte[]?[] answers = await Task.WhenAll(config.Replicas.Select(replica =>
-            AskAsync(replica, ReportKind.Sessions, timeout, ticket, maxBytes))).ConfigureAwait(false);
-        return DriveSessions.Merge(
-            [.. answers.OfType<byte[]>().Select(bytes => SessionReport.Decode(bytes)).OfType<SessionReport>()],
-            config.Quorums);
+        IEnumerable<SessionReport?> reports = ticket is null
+            ? await Sessions.AskAllAsync(config, timeout).ConfigureAwait(false)
+            : (await AskAllAsync<SessionReport>(MemberSessions, config, timeout, ticket).ConfigureAwait(false))
+                .Select(report => report?.Bounded(config));
+        return DriveSessions.Merge([.. reports.OfType<SessionReport>()], config.Quorums);
     }
 
     /// <returns>Null unless a quorum lists the same snapshots.</returns>
     public static async Task<SnapshotReport?> AskForSnapshotsAsync(ClusterConfig config, TimeSpan timeout,
         SessionTicket ticket)
     {
-        byte[]?[] answers = await Task.WhenAll(config.Replicas.Select(replica => AskAsync(replica, ReportKind.Snapshots,
-            timeout, ticket, SessionCipher.OverheadBytes + SnapshotReport.MaxBytes))).ConfigureAwait(false);
-        return SnapshotReport.Merge(
-            [.. answers.OfType<byte[]>().Select(bytes => SnapshotReport.Decode(bytes)).OfType<SnapshotReport>()],
+        SnapshotReport?[] reports =
+            await AskAllAsync<SnapshotReport>(Snapshots, config, timeout, ticket).ConfigureAwait(false);
+        return SnapshotReport.Merge([.. reports.OfType<SnapshotReport>().Where(report => report.IsWellFormed())],
             config.Quorums);
     }
 
-    private static async Task<byte[]?> AskAsync(ReplicaInfo replica, ReportKind kind, TimeSpan timeout,
-        SessionTicket? ticket, int maxBytes)
-    {
-        long start = Stopwatch.GetTimestamp();
-        ulong id = ticket is null ? 0 : BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
-        if ((ticket is null ? SessionCipher.Public : ticket.CipherFor(replica)) is not { } cipher
-            || await FetchAsync(0).ConfigureAwait(false) is not (int size, byte[] first) || size > maxBytes)
-        {
-            return null;
-        }
-        List<byte> report = [.. first];
-        foreach (int[] numbers in Enumerable.Range(1, (size - 1) / SessionProtocol.ChunkBytes).Chunk(ChunksInFlight))
-        {
-            foreach ((int, byte[] Chunk)? answer in
-                await Task.WhenAll(numbers.Select(FetchAsync)).ConfigureAwait(false))
-            {
-                if (answer is null || Stopwatch.GetElapsedTime(start) > MaxTimeouts * timeout)
-                {
-                    return null;
-                }
-                report.AddRange(answer.Value.Chunk);
-            }
-        }
-        return cipher.Open([.. report[..size]], SessionProtocol.ContextOf(id));
+    public static byte[] Seal<T>(T value, CallCipher cipher, MemberCall call, Topic topic) =>
+        cipher.Seal(CallJson.Write(SessionJson.Default, value), call.ContextOf(topic));
 
-        Task<(int, byte[])?> FetchAsync(int chunk) => MonitorClient.ExchangeAsync(replica, SessionProtocol.SizeBytes,
-            timeout, (message, nonce) => SessionProtocol.WriteQuery(message, nonce, chunk * SessionProtocol.ChunkBytes,
-                id, ticket is null ? default : ticket.Bytes, kind),
-            SessionProtocol.ReadAnswer);
+    /// <summary>Accepts any bytes; null unless they are authentic, and such a value.</summary>
+    public static T? Open<T>(byte[]? bytes, CallCipher cipher, MemberCall call, Topic topic) where T : class =>
+        cipher.Open(bytes, call.ContextOf(topic)) is { } json
+            && CallJson.TryRead(SessionJson.Default, json, out T? value) ? value : null;
+
+    private static Task<T?[]> AskAllAsync<T>(Question<MemberCall, byte[]> question, ClusterConfig config,
+        TimeSpan timeout, SessionTicket ticket) where T : class
+    {
+        var call = new MemberCall(ticket.Bytes.ToArray(),
+            BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))));
+        return Task.WhenAll(config.Replicas.Select(async replica => ticket.CipherFor(replica) is { } cipher
+            ? Open<T>(await question.AskAsync(config, replica, timeout, call).ConfigureAwait(false), cipher, call,
+                question.Topic)
+            : null));
     }
+
+    private static Question<MemberCall, byte[]> ForMembers(Topic topic, Func<ClusterConfig, int> maxPlainBytes) =>
+        new(topic, SessionJson.Default, (answer, _) => answer)
+        {
+            // Base64 takes four bytes for three.
+            MaxBytes = config => (maxPlainBytes(config) * 4 / 3) + (2 * CallCipher.OverheadBytes),
+            RestTimeouts = RestTimeouts,
+        };
 }
+
+[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault,
+    IgnoreReadOnlyProperties = true, Converters = [typeof(SnapshotListJson)])]
+[JsonSerializable(typeof(NoArguments))]
+[JsonSerializable(typeof(MemberCall))]
+[JsonSerializable(typeof(Beacon))]
+[JsonSerializable(typeof(SessionReport))]
+[JsonSerializable(typeof(SnapshotReport))]
+internal sealed partial class SessionJson : JsonSerializerContext;

@@ -25,7 +25,7 @@ internal sealed class SessionTicket
     private readonly ECParameters _ephemeral;
 
     /// <summary>By the replica's public key, since replicas are replaced.</summary>
-    private readonly ConcurrentDictionary<string, SessionCipher?> _ciphers = [];
+    private readonly ConcurrentDictionary<string, CallCipher?> _ciphers = [];
 
     /// <param name="signer">Used during this call only.</param>
     public SessionTicket(int principal, ISigner signer)
@@ -46,16 +46,16 @@ internal sealed class SessionTicket
 
     /// <summary>A replica's side. Any bytes of the right size are allowed.</summary>
     /// <returns>Null unless the owner of <paramref name="publicKey"/> has signed the ticket.</returns>
-    public static SessionCipher? Accept(ReadOnlySpan<byte> ticket, ReadOnlySpan<byte> publicKey, ISigner replica)
+    public static CallCipher? Accept(ReadOnlySpan<byte> ticket, ReadOnlySpan<byte> publicKey, ISigner replica)
     {
         Span<byte> secret = stackalloc byte[SecretBytes];
         return new PublicKey(publicKey).Verify(Signed(ticket), ticket[SignatureAt..])
             && replica.TryAgree(ticket[PointAt..SignatureAt], secret)
-                ? new SessionCipher(secret, ticket[..SignatureAt]) : null;
+                ? new CallCipher(secret, ticket[..SignatureAt]) : null;
     }
 
     /// <returns>Null for a replica without a valid key.</returns>
-    public SessionCipher? CipherFor(ReplicaInfo replica) =>
+    public CallCipher? CipherFor(ReplicaInfo replica) =>
         _ciphers.GetOrAdd(Convert.ToHexString(replica.PublicKey.Span), _ =>
         {
             if (PublicKeys.ParsePoint(replica.PublicKey.Span) is not { } point)
@@ -65,7 +65,7 @@ internal sealed class SessionTicket
             try
             {
                 using ECDiffieHellman own = P256.Agreement(_ephemeral), other = P256.Agreement(point);
-                return new SessionCipher(own.DeriveRawSecretAgreement(other.PublicKey), _bytes.AsSpan(0, SignatureAt));
+                return new CallCipher(own.DeriveRawSecretAgreement(other.PublicKey), _bytes.AsSpan(0, SignatureAt));
             }
             catch (CryptographicException)
             {

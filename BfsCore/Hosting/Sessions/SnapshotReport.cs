@@ -1,3 +1,5 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
 using BfsCore.FileProtocol;
 
 namespace BfsCore.Hosting.Sessions;
@@ -8,44 +10,14 @@ internal sealed record SnapshotMount(string? Snapshot, string? Host, string? Mou
 /// <summary>What a replica says of the snapshots to a member, who need not be a client.</summary>
 internal sealed record SnapshotReport(SnapshotList List, IReadOnlyList<SnapshotMount> Mounts)
 {
-    private const int MaxMounts = 64;
-    private const int MaxMountBytes = 3 * (2 + (3 * SessionReport.MaxTextLength));
-    private const int MaxHeaderBytes = 128;
-    private const int MaxSnapshotBytes = 32 + SnapshotWire.MaxNameBytes;
+    public const int MaxMounts = 64;
 
     /// <summary>The most that a correct replica's report takes.</summary>
-    public const int MaxBytes =
-        MaxHeaderBytes + (MaxMounts * MaxMountBytes) + (2 * SnapshotWire.MaxPerOrigin * MaxSnapshotBytes);
+    public const int MaxBytes = (2 * SnapshotListJson.MaxBytes) + (MaxMounts * (64 + (3 * SessionReport.MaxTextBytes)));
 
-    public byte[] Encode()
-    {
-        byte[] bytes = new byte[MaxHeaderBytes + (Mounts.Count * MaxMountBytes)
-            + (List.Snapshots.Count * MaxSnapshotBytes)];
-        var writer = new WireWriter(bytes);
-        writer.U8((byte)Math.Min(Mounts.Count, MaxMounts));
-        foreach (SnapshotMount mount in Mounts.Take(MaxMounts))
-        {
-            SessionReport.WriteText(ref writer, mount.Snapshot);
-            SessionReport.WriteText(ref writer, mount.Host);
-            SessionReport.WriteText(ref writer, mount.MountPoint);
-        }
-        List.Write(ref writer);
-        return bytes[..writer.Length];
-    }
-
-    /// <summary>Any bytes are allowed; null if they are no report.</summary>
-    public static SnapshotReport? Decode(ReadOnlySpan<byte> bytes)
-    {
-        var reader = new WireReader(bytes);
-        List<SnapshotMount> mounts = [];
-        for (int left = reader.U8(); left > 0 && reader.Ok; left--)
-        {
-            mounts.Add(new SnapshotMount(SessionReport.ReadText(ref reader), SessionReport.ReadText(ref reader),
-                SessionReport.ReadText(ref reader)));
-        }
-        var list = SnapshotList.Read(ref reader);
-        return reader.Ok ? new SnapshotReport(list, mounts) : null;
-    }
+    /// <summary>Whether a report that a replica has sent is safe to use.</summary>
+    public bool IsWellFormed() =>
+        List is not null && Mounts?.Count <= MaxMounts && Mounts.All(mount => mount is not null);
 
     /// <summary>
     /// A quorum must list the same snapshots and schedule. Numbers that move while the drive is in use are the medians
@@ -89,4 +61,29 @@ internal sealed record SnapshotReport(SnapshotList List, IReadOnlyList<SnapshotM
 
     private static SnapshotInfo WithoutNumbers(SnapshotInfo snapshot) =>
         snapshot with { ProtectedNanos = 0, ExclusiveBlocks = 0 };
+}
+
+/// <summary>A list of snapshots as the file protocol writes it, in base64.</summary>
+internal sealed class SnapshotListJson : JsonConverter<SnapshotList>
+{
+    /// <summary>Before base64.</summary>
+    public const int MaxBytes = MaxHeaderBytes + (2 * SnapshotWire.MaxPerOrigin * MaxSnapshotBytes);
+
+    private const int MaxHeaderBytes = 128;
+    private const int MaxSnapshotBytes = 32 + SnapshotWire.MaxNameBytes;
+
+    public override SnapshotList Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
+    {
+        var wire = new WireReader(reader.GetBytesFromBase64());
+        var list = SnapshotList.Read(ref wire);
+        return wire.Ok ? list : throw new JsonException();
+    }
+
+    public override void Write(Utf8JsonWriter writer, SnapshotList value, JsonSerializerOptions options)
+    {
+        byte[] bytes = new byte[MaxHeaderBytes + (value.Snapshots.Count * MaxSnapshotBytes)];
+        var wire = new WireWriter(bytes);
+        value.Write(ref wire);
+        writer.WriteBase64StringValue(bytes.AsSpan(0, wire.Length));
+    }
 }

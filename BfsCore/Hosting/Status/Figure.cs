@@ -1,12 +1,11 @@
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// A number that a replica reports in <see cref="FiguresProtocol"/>. The values are tags on the wire: never change or
+/// A number in <see cref="ReplicaFigures"/>. The values are positions in the list on the wire: never change or
 /// reuse one. Times are ages by the replica's clock, so that they do not depend on the asker's.
 /// </summary>
 internal enum Figure : ushort
 {
-    /// <summary>Ends the list.</summary>
     None = 0,
 
     /// <summary>An estimate; zero while unknown. This and the next two are absent without a state transfer.</summary>

@@ -6,55 +6,19 @@ using BfsCore.Hosting.Net;
 
 namespace BfsCore.Hosting;
 
-/// <summary>Queries the status of a cluster's replicas.</summary>
+/// <summary>Exchanges datagrams with replicas' hosts, each query on sockets of its own.</summary>
 internal static class MonitorClient
 {
     private const int ResendMillis = 100;
 
-    /// <summary>Asks all replicas at once and waits for the answers.</summary>
-    /// <param name="timeout">How long to wait for one that does not answer.</param>
-    /// <returns>Per replica its answer, or null when it could not be reached.</returns>
-    public static async Task<MonitorAnswer?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
-        await Task.WhenAll(config.Replicas.Select(replica => AskAsync(replica, timeout))).ConfigureAwait(false);
+    /// <summary>Asks all replicas at once for their status; null for one that does not answer in time.</summary>
+    public static Task<MonitorAnswer?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
+        Task.WhenAll(config.Replicas.Select(replica => AskAsync(config, replica, timeout)));
 
-    /// <summary>Asks one replica; null after a timeout, or if its port is closed.</summary>
-    public static Task<MonitorAnswer?> AskAsync(ReplicaInfo replica, TimeSpan timeout) =>
-        SendAsync(replica, timeout, MonitorProtocol.WriteQuery);
-
-    /// <summary>
-    /// Tells a replica that was started for tests to cut links; null after a timeout, as with any other replica.
-    /// </summary>
-    /// <param name="from">One bit for each replica whose messages it drops.</param>
-    /// <param name="to">One bit for each replica that it stops sending to.</param>
-    public static Task<MonitorAnswer?> CutAsync(ReplicaInfo replica, ulong from, ulong to, TimeSpan timeout) =>
-        SendAsync(replica, timeout, (message, nonce) => MonitorProtocol.WriteCut(message, nonce, from, to));
-
-    /// <summary>
-    /// Asks all replicas at once for their link statistics; null for one that does not answer in time, such as an
-    /// earlier build.
-    /// </summary>
-    public static async Task<LinkReport[]?[]> AskLinksAsync(ClusterConfig config, TimeSpan timeout) =>
-        await Task.WhenAll(config.Replicas.Select(replica => ExchangeAsync(replica, LinksProtocol.SizeFor(config.N),
-            timeout, LinksProtocol.WriteQuery, (message, nonce) =>
-                LinksProtocol.TryReadAnswer(message, config.N, nonce, replica.Id, out LinkReport[] links)
-                    ? links : null))).ConfigureAwait(false);
-
-    /// <summary>
-    /// Asks all replicas at once for their builds; null for one that does not answer in time, such as an earlier build.
-    /// </summary>
-    public static async Task<BuildReport?[]> AskBuildsAsync(ClusterConfig config, TimeSpan timeout) =>
-        await Task.WhenAll(config.Replicas.Select(replica => AskBuildAsync(replica, timeout))).ConfigureAwait(false);
-
-    internal static Task<BuildReport?> AskBuildAsync(ReplicaInfo replica, TimeSpan timeout) =>
-        ExchangeAsync<BuildReport?>(replica, BuildProtocol.SizeBytes, timeout, BuildProtocol.WriteQuery,
-            (message, nonce) =>
-                BuildProtocol.TryReadAnswer(message, nonce, replica.Id, out BuildReport report) ? report : null);
-
-    private static Task<MonitorAnswer?> SendAsync(ReplicaInfo replica, TimeSpan timeout,
-        Action<Span<byte>, ulong> write) =>
-        ExchangeAsync<MonitorAnswer?>(replica, MonitorProtocol.QueryBytes, timeout, write, (message, nonce) =>
-            MonitorProtocol.TryReadAnswer(message, nonce, out MonitorAnswer answer) && answer.Id == replica.Id.Value
-                ? answer : null);
+    /// <summary>Asks one replica for its status; null after a timeout, or if its port is closed.</summary>
+    public static async Task<MonitorAnswer?> AskAsync(ClusterConfig config, ReplicaInfo replica, TimeSpan timeout) =>
+        await Questions.Status.AskAsync(config, replica, timeout).ConfigureAwait(false) is { } answer
+        && answer.Id == replica.Id.Value ? answer : null;
 
     /// <summary>Asks a replica at all its addresses at once, so that an unreachable address costs no time.</summary>
     /// <typeparam name="T">A class or a nullable value.</typeparam>

@@ -32,6 +32,7 @@ internal sealed class FuzzEpisode : IDisposable
     private readonly Corpus _corpus;
     private readonly FuzzCluster _cluster;
     private readonly TransportTarget _transport;
+    private CallTarget? _calls;
     private readonly FileTarget _files;
     private readonly RestoreTarget _restore;
     private readonly ClusterFileTarget _clusterFile;
@@ -234,6 +235,7 @@ internal sealed class FuzzEpisode : IDisposable
             _cluster.Attacker.Seal(_mutator, MessageShape.Of(tag), tag, 0);
         }
         Parsers.All(Note(), _cluster.Config);
+        (_calls ??= new CallTarget(_cluster.Config)).Take(_mutator.Message);
     }
 
     private void ToFiles()

@@ -58,10 +58,6 @@ internal static class Parsers
             sum += grant.Part(i) + grant.Mac.Length;
         }
         sum += VoteRecord.TryParse(m, out VoteRecord record) ? record.Parts.Length : 0;
-        sum += MonitorProtocol.TryReadQuery(m, out ulong nonce) || MonitorProtocol.TryReadAnswer(m, nonce, out _)
-            ? 1 : 0;
-        sum += BuildProtocol.TryReadQuery(m, out nonce)
-            || BuildProtocol.TryReadAnswer(m, nonce, new ReplicaId(0), out _) ? 1 : 0;
         return sum;
     }
 
@@ -77,6 +73,36 @@ internal static class Parsers
             sum += status.MissingClient(i).Value + status.MissingSlot(i) + status.MissingDigest(i).GetHashCode();
         }
         return sum + status.Authenticator.Length;
+    }
+}
+
+/// <summary>Calls to a replica, from a stranger and from a machine with cluster.json, and a liar's answers.</summary>
+internal sealed class CallTarget
+{
+    private readonly ClusterConfig _config;
+    private readonly CallServer _server;
+    private readonly CallKey _key;
+
+    public CallTarget(ClusterConfig config)
+    {
+        _config = config;
+        _server = new CallServer(config, default);
+        _key = new CallKey(config, default);
+        _server.On(Questions.Status, (_, _) => new MonitorAnswer());
+        _server.On(Topic.Links, (_, _) => new byte[5_000]);
+    }
+
+    public void Take(ReadOnlySpan<byte> bytes)
+    {
+        SimulationException.Require((_server.Answer(bytes, default)?.Length ?? 0) <= MonitorProtocol.HeaderBytes,
+            "a stranger was answered");
+        // Every other input is the JSON of a query; the rest are its offset and handle.
+        byte[] contents = bytes.Length % 2 == 0 ? Call.Query(Topic.Status, offset: 0, handle: 0, bytes)
+            : [(byte)Topic.Links, 0, 0, 0, .. bytes, .. new byte[MonitorProtocol.QueryBytes]];
+        byte[] query = _key.Seal(MonitorProtocol.Query, nonce: 0, contents);
+        SimulationException.Require((_server.Answer(query, default)?.Length ?? 0) <= query.Length,
+            "an answer is larger than its query");
+        _ = Questions.Status.ReadAnswer(bytes, _config);
     }
 }
 

@@ -9,6 +9,8 @@ internal sealed class FalseAnswers(ClusterConfig config, ReplicaId id, ISigner s
 {
     private readonly Members _members = (Members)random.Next(Enum.GetValues<Members>().Length);
 
+    private CallServer? _calls;
+
     /// <summary>How it answers a MEMBER-QUERY.</summary>
     private enum Members
     {
@@ -21,20 +23,26 @@ internal sealed class FalseAnswers(ClusterConfig config, ReplicaId id, ISigner s
     /// <returns>Null if it says nothing.</returns>
     public byte[]? To(ReadOnlySpan<byte> query)
     {
-        if (MonitorProtocol.TryReadQuery(query, out ulong nonce))
+        if (MonitorProtocol.IsMonitor(query))
         {
-            return Status(nonce);
+            return (_calls ??= NewServer()).Answer(query, default);
         }
         return MemberQuery.TryParse(query, out _) && _members != Members.NotAtAll
             ? LastChange(MemberQuery.SerialOf(query)) : null;
     }
 
-    /// <summary>It is well, and anywhere. Its checkpoint is one that no correct replica reaches.</summary>
-    private byte[] Status(ulong nonce)
+    private CallServer NewServer()
     {
-        byte[] answer = new byte[MonitorProtocol.AnswerBytes];
+        var calls = new CallServer(config, id);
+        calls.On(Questions.Status, (_, _) => Status());
+        return calls;
+    }
+
+    /// <summary>It is well, and anywhere. Its checkpoint is one that no correct replica reaches.</summary>
+    private MonitorAnswer Status()
+    {
         long executed = AnyNumber();
-        MonitorProtocol.WriteAnswer(answer, nonce, new MonitorAnswer
+        return new MonitorAnswer
         {
             Id = id.Value,
             Activity = ReplicaActivity.Active,
@@ -46,8 +54,7 @@ internal sealed class FalseAnswers(ClusterConfig config, ReplicaId id, ISigner s
             StableDigest = AnyDigest(),
             UptimeMicros = AnyNumber(),
             MissingPeers = (ulong)random.Next(1 << config.N),
-        });
-        return answer;
+        };
     }
 
     /// <summary>A change that nobody made, just before or after the true one.</summary>

@@ -151,25 +151,12 @@ public class QuorumCheckTests
     internal void A_successor_is_a_risk_while_the_others_lack_fragments(ChangeKind kind, int missingBytes,
         int riskCount)
     {
-        byte[]? Answer(ReplicaId id, byte[] query)
-        {
-            if (MonitorProtocol.TryReadQuery(query, out ulong nonce))
-            {
-                byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-                MonitorProtocol.WriteAnswer(answer, nonce, At(100) with { Id = id.Value });
-                return answer;
-            }
-            if (!FiguresProtocol.TryReadQuery(query, out nonce))
-            {
-                return null;
-            }
-            byte[] figures = new byte[FiguresProtocol.SizeBytes];
-            FiguresProtocol.WriteAnswer(figures, nonce, id, Figures.Healthy.WithChunks(missingBytes));
-            return figures;
-        }
         using var temp = new TempDirectory();
-        AnsweringPort[] ports = [.. Members(4).Replicas.Select(r =>
-            new AnsweringPort(r with { Host = "127.0.0.1", Port = 0 }, query => Answer(r.Id, query)))];
+        AnsweringPort[] ports = [.. Members(4).Replicas.Select(r => Play(r, calls =>
+        {
+            calls.On(Questions.Status, (_, _) => At(100) with { Id = r.Id.Value });
+            calls.On(Questions.Figures, (_, _) => Figures.Healthy.WithChunks(missingBytes));
+        }))];
         try
         {
             ClusterConfig members = Members(4) with { Replicas = [.. ports.Select(port => port.Replica)] };
@@ -195,20 +182,14 @@ public class QuorumCheckTests
     public void A_replica_that_is_slow_to_answer_is_waited_for()
     {
         long firstQuery = 0;
-        byte[]? Answer(int id, byte[] query)
+        MonitorAnswer? Answer(int id)
         {
             Interlocked.CompareExchange(ref firstQuery, Stopwatch.GetTimestamp(), 0);
-            if (!MonitorProtocol.TryReadQuery(query, out ulong nonce)
-                || (id == 0 && Stopwatch.GetElapsedTime(firstQuery) < TimeSpan.FromSeconds(2.6)))
-            {
-                return null;
-            }
-            byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-            MonitorProtocol.WriteAnswer(answer, nonce, At(100) with { Id = id });
-            return answer;
+            return id == 0 && Stopwatch.GetElapsedTime(firstQuery) < TimeSpan.FromSeconds(2.6)
+                ? null : At(100) with { Id = id };
         }
         AnsweringPort[] ports = [.. Members(4).Replicas.Select(r =>
-            new AnsweringPort(r with { Host = "127.0.0.1", Port = 0 }, query => Answer(r.Id.Value, query)))];
+            Play(r, calls => calls.On(Questions.Status, (_, _) => Answer(r.Id.Value))))];
         try
         {
             ClusterConfig members = Members(4) with { Replicas = [.. ports.Select(port => port.Replica)] };
@@ -232,6 +213,13 @@ public class QuorumCheckTests
         MonitorAnswer?[] answers = [.. states.Split(' ').Select(state => s_states[state])];
         ulong down = answers.Index().Where(a => a.Item is null).Aggregate(0UL, (bits, a) => bits | 1UL << a.Index);
         return [.. answers.Select(a => a is { } known ? known with { MissingPeers = known.MissingPeers | down } : a)];
+    }
+
+    private static AnsweringPort Play(ReplicaInfo replica, Action<CallServer> script)
+    {
+        var calls = new CallServer(Members(4), replica.Id);
+        script(calls);
+        return new AnsweringPort(replica with { Host = "127.0.0.1", Port = 0 }, query => calls.Answer(query, default));
     }
 
     private static ClusterConfig Members(int count) => new()

@@ -82,7 +82,7 @@ public sealed class DataLayoutTests : IDisposable
         Assert.Equal(new Setting("data", "2"), setting);
         Assert.Equal("set data to coded",
             ChangeText.Summary(config, ChangeOf.Settings([setting])));
-        Assert.Equal("copies", SettingsReport.Of(config).Tunable["data"]);
+        Assert.Equal("copies", ClusterFields.Report(config).Tunable["data"]);
         Assert.Contains("\"value\": \"copies\"", new SettingsTable(config, [], "data").ToJson(),
             StringComparison.Ordinal);
         Assert.Contains("it takes pages, copies or coded",

@@ -48,7 +48,7 @@ public sealed class StatusWarningTests
 
     [Fact]
     public void A_slow_answer_is_no_skew() =>
-        Assert.Equal(0, Exchange(new ReplicaId(0), (Now + (20 * Second), 0), Now + (30 * Second))!.Value.OffsetSeconds);
+        Assert.Equal(0, Exchange((Now + (20 * Second), 0), Now + (30 * Second))!.Value.OffsetSeconds);
 
     [Fact]
     public void A_refused_recovery_needs_attention()
@@ -81,13 +81,9 @@ public sealed class StatusWarningTests
         new(s_config, s_active, s_active)
         {
             Clocks = new ClockSkew(s_config,
-                [.. s_config.Replicas.Select(r => Exchange(r.Id, clocks(r.Id.Value), Now))]),
+                [.. s_config.Replicas.Select(r => Exchange(clocks(r.Id.Value), Now))]),
         };
 
-    private static ClockReport? Exchange(ReplicaId id, (long Wall, long Agreed) clocks, long answeredNanos)
-    {
-        byte[] answer = new byte[ClockProtocol.SizeBytes];
-        ClockProtocol.WriteAnswer(answer, nonce: 7, id, clocks.Wall, clocks.Agreed);
-        return ClockProtocol.ReadAnswer(answer, 7, id, Now, answeredNanos);
-    }
+    private static ClockReport? Exchange((long Wall, long Agreed) clocks, long answeredNanos) =>
+        new ClockReading(clocks.Wall, clocks.Agreed).Compare(Now, answeredNanos);
 }

@@ -84,7 +84,7 @@ public sealed class BackgroundWorkTests
         Assert.Equal(0, Watch().Stalled.TotalHours);
         Assert.StartsWith("replica 3: 400 KiB of about", _watch.Text,
             StringComparison.Ordinal);
-        // An earlier release.
+        // The figures do not arrive.
         Fetch(200, null);
         Assert.Equal([0, 1, 2], [Watch().Stalled.TotalHours, Watch().Stalled.TotalHours, Watch().Stalled.TotalHours]);
         Replay(900);

@@ -8,7 +8,7 @@ namespace BfsTests.Health;
 /// <summary>How a replica measures and sends its figures.</summary>
 public sealed class FiguresTests
 {
-    private static readonly ReplicaId s_id = new(2);
+    private static readonly ClusterConfig s_config = new ModelCluster(4).Config;
 
     [Fact]
     public void Tags_are_frozen() => Assert.Equal(
@@ -22,38 +22,22 @@ public sealed class FiguresTests
         string.Join(' ', Enumerable.Range(0, 35).Select(tag => (Figure)tag)));
 
     [Fact]
-    public void All_figures_fit_one_answer()
+    public void All_figures_fit_one_datagram()
     {
-        long next = 1L << 40;
+        long next = long.MinValue;
         ReplicaFigures figures = Figures.All(() => next++);
-        Assert.Equal(figures.All, FiguresProtocol.ReadAnswer(Answer(figures), 7, s_id)!.All);
-        Assert.Null(FiguresProtocol.ReadAnswer(Answer(figures), 8, s_id));
+        byte[] answer = Questions.Figures.Write(figures);
+        Assert.InRange(answer.Length, 1, MonitorProtocol.QueryBytes - CallKey.OverheadBytes - Call.BodyAt);
+        Assert.Equal(figures.Values, Questions.Figures.ReadAnswer(answer, s_config)!.Values);
     }
 
     [Fact]
-    public void Fields_of_later_builds_are_skipped()
+    public void Another_build_may_send_more_or_fewer_figures()
     {
-        byte[] answer = Answer(new ReplicaFigures());
-        Convert.FromHexString("ff7f0300aabbcc" + "fe7f08000100000000000000" + "01000000" + "020008000900000000000000")
-            .CopyTo(answer, 20);
-        Assert.Equal([new(Figure.TransferBytesPerSecond, 9)], FiguresProtocol.ReadAnswer(answer, 7, s_id)!.All);
-    }
-
-    [Fact]
-    public void A_field_that_exceeds_the_answer_voids_it()
-    {
-        byte[] answer = Answer(new ReplicaFigures());
-        Convert.FromHexString("0100e903").CopyTo(answer, 20);
-        Assert.Null(FiguresProtocol.ReadAnswer(answer, 7, s_id));
-    }
-
-    [Fact]
-    public void A_short_query_gets_no_answer()
-    {
-        byte[] query = new byte[FiguresProtocol.SizeBytes];
-        FiguresProtocol.WriteQuery(query, 7);
-        Assert.True(FiguresProtocol.TryReadQuery(query, out _));
-        Assert.False(FiguresProtocol.TryReadQuery(query.AsSpan(..^1), out _));
+        ReplicaFigures fewer = Questions.Figures.ReadAnswer("""{"Values":[null,null,9]}"""u8, s_config)!;
+        Assert.Equal((9, null), (fewer[Figure.TransferBytesPerSecond], fewer[Figure.Sealed]));
+        byte[] more = Questions.Figures.Write(new ReplicaFigures([.. Enumerable.Range(0, 99).Select(i => (long?)i)]));
+        Assert.Equal((int)Figure.Sealed, Questions.Figures.ReadAnswer(more, s_config)![Figure.Sealed]);
     }
 
     [Fact]
@@ -77,12 +61,5 @@ public sealed class FiguresTests
             }
             return (meter.BytesPerSecond, meter.StalledMicros);
         }
-    }
-
-    private static byte[] Answer(ReplicaFigures figures)
-    {
-        byte[] answer = new byte[FiguresProtocol.SizeBytes];
-        FiguresProtocol.WriteAnswer(answer, 7, s_id, figures);
-        return answer;
     }
 }

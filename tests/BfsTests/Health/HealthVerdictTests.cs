@@ -29,7 +29,7 @@ public sealed class HealthVerdictTests
         ["no quorum"] = new("quorum", Critical, "can be reached", c => (c.ExecutesFrom, c.Change) =
             (TimeSpan.MaxValue, (i, claims) => i <= c.Config.F ? s_down : claims)),
         ["stuck"] = new("execution", Critical, "nothing", c => c.ExecutesFrom = TimeSpan.MaxValue),
-        ["stuck, earlier release"] = new("execution", Critical, "nothing", c => (c.ExecutesFrom, c.Change) =
+        ["stuck, without reports"] = new("execution", Critical, "nothing", c => (c.ExecutesFrom, c.Change) =
             (TimeSpan.MaxValue, (_, claims) => claims with
             {
                 Report = null,
@@ -81,8 +81,8 @@ public sealed class HealthVerdictTests
         ["no grant"] = new("encryption", Warning, "no client has a grant for 1 encrypted directory",
             c => ReportAll(c, Figure.EncryptedWithoutClients, 1)),
         ["sealed"] = new("seal", Warning, "is sealed", c => ReportAll(c, Figure.Sealed, 1)),
-        ["versions"] = new("versions", Warning, "an early release on replica",
-            c => AtZero(c, claims => claims with { Build = null, Report = null, Clock = null })),
+        ["versions"] = new("versions", Warning, "protocol version 5 on replica",
+            c => AtZero(c, claims => claims with { Build = new BuildReport("0.9", 5, 5) })),
     };
 
     public static TheoryData<string> Conditions => [.. s_conditions.Keys];

@@ -1,4 +1,5 @@
-using System.Runtime.InteropServices;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
@@ -8,9 +9,6 @@ namespace BfsTests.Health;
 /// <summary>Distorts a replica's answers on the wire, differently each time: any field may get any value.</summary>
 internal sealed class Liar(int seed)
 {
-    /// <summary>After the header and the replica's id, without which an answer is ignored.</summary>
-    private const int BodyAt = 24;
-
     private static readonly long[] s_extremes = [0, 1, -1, 4, long.MinValue, long.MaxValue, int.MaxValue, 1L << 62];
 
     private readonly Random _random = new(seed);
@@ -18,17 +16,21 @@ internal sealed class Liar(int seed)
     /// <summary>From a few false fields among true ones to nothing true at all.</summary>
     private readonly int _percent = (seed % 3) switch { 0 => 5, 1 => 30, _ => 100 };
 
+    private JsonSerializerOptions Distorting => field ??= new JsonSerializerOptions
+    {
+        IgnoreReadOnlyProperties = true,
+        Converters = { new DigestJson() },
+        TypeInfoResolver = new DefaultJsonTypeInfoResolver { Modifiers = { Distort } },
+    };
+
     public Claims Distort(Claims truth)
     {
         var id = new ReplicaId(truth.Answer!.Value.Id);
-        byte[] status = new byte[MonitorProtocol.AnswerBytes];
-        MonitorProtocol.WriteAnswer(status, nonce: 7, truth.Answer.Value);
-        Assert.True(MonitorProtocol.TryReadAnswer(Distort(status), 7, out MonitorAnswer answer));
-
         int n = truth.Report!.Peers.Count;
-        byte[] health = new byte[HealthProtocol.SizeFor(n)];
-        HealthProtocol.WriteAnswer(health, nonce: 7, id, truth.Report with { CanProbe = !Lies() });
-        HealthReport report = HealthProtocol.ReadAnswer(Distort(health), n, 7, id)!;
+        var config = new ClusterConfig { Replicas = new ReplicaInfo[n], Clients = [] };
+        // An answer with another id is ignored.
+        MonitorAnswer answer = Distort(Questions.Status, truth.Answer, config)!.Value with { Id = id.Value };
+        HealthReport report = Distort(Questions.Health, truth.Report, config);
 
         return new Claims(Withholds() ? null : answer, Withholds() ? null : report,
             Withholds() ? null : new BuildReport("[x]", (int)Number(8), (int)Number(8)),
@@ -41,13 +43,31 @@ internal sealed class Liar(int seed)
         new Accusation(_random.Next(n), KeyTag: 0, Offense.ConflictingVote, Number(1), ModelCluster.WallNanos,
             ModelCluster.WallNanos));
 
-    private byte[] Distort(byte[] message)
+    /// <summary>Changes every value, also the defaults that a correct replica leaves out.</summary>
+    private TAnswer Distort<TQuery, TAnswer>(Question<TQuery, TAnswer> question, TAnswer truth, ClusterConfig config)
     {
-        foreach (ref long field in MemoryMarshal.Cast<byte, long>(message.AsSpan(BodyAt)))
+        TAnswer? lie = question.ReadAnswer(JsonSerializer.SerializeToUtf8Bytes(truth, Distorting), config);
+        Assert.NotNull(lie);
+        return lie;
+    }
+
+    private void Distort(JsonTypeInfo type)
+    {
+        foreach (JsonPropertyInfo property in type.Properties)
         {
-            field = Number(field);
+            Func<object, object?> truth = property.Get!;
+            property.Get = owner => truth(owner) switch
+            {
+                long number => Number(number),
+                ulong number => (ulong)Number((long)number),
+                int number => (int)Number(number),
+                bool flag => Lies() ? _random.Next(2) == 0 : flag,
+                Enum kind => Enum.ToObject(kind.GetType(), Number(Convert.ToInt64(kind, null))),
+                Digest digest => Lies() ? Digest.Read(_random.GetItems<byte>([0, 1, 255], Digest.SizeBytes)) : digest,
+                null when property.PropertyType == typeof(long?) && Lies() => Number(0),
+                var other => other,
+            };
         }
-        return message;
     }
 
     private long Number(long truth) => !Lies() ? truth : _random.Next(3) switch

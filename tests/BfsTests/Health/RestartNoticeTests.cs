@@ -27,15 +27,15 @@ public sealed class RestartNoticeTests
         liars.ToFirst[8] = 2;
         var receiver = new RestartNotices(cluster.Replicas[0], 4, new Capture(), () => cluster.NowMicros);
 
-        Assert.True(receiver.TryAnswer(liars.ToFirst, default));
+        Assert.True(receiver.TryReceive(liars.ToFirst));
         Assert.False(receiver.IsRestarting(s_leaving));
 
-        Assert.True(receiver.TryAnswer(own.ToFirst, default));
+        Assert.True(receiver.TryReceive(own.ToFirst));
         cluster.Pass(3 * Second, Second / 4);
         Assert.False(receiver.IsRestarting(s_leaving));
 
         cluster.Ended.Add(2);
-        Assert.True(receiver.TryAnswer(own.ToFirst, default));
+        Assert.True(receiver.TryReceive(own.ToFirst));
         cluster.Pass(4 * Second, Second / 4);
         Assert.True(receiver.IsRestarting(s_leaving));
         cluster.Pass(2 * Second, Second / 4);

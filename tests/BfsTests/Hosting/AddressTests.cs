@@ -79,10 +79,11 @@ public sealed class AddressTests : IDisposable
     {
         UdpTransport replica = _peers.Open(0);
         Name(0, Array.ConvertAll(addresses, IPAddress.Parse));
-        Task<MonitorAnswer?> asked = MonitorClient.AskAsync(_peers.Config.Replicas[0], TimeSpan.FromSeconds(30));
+        Task<MonitorAnswer?> asked =
+            MonitorClient.AskAsync(_peers.Config, _peers.Config.Replicas[0], TimeSpan.FromSeconds(30));
         for (; !asked.IsCompleted; await Task.Delay(5))
         {
-            replica.Receive(new Answering(replica));
+            replica.Receive(new Answering(_peers.Config, replica));
             replica.Flush();
         }
         Assert.NotNull(await asked);
@@ -121,14 +122,13 @@ public sealed class AddressTests : IDisposable
         Assert.Equal(known, book.Encode(first));
     }
 
-    private sealed class Answering(UdpTransport transport) : IMessageHandler
+    private sealed class Answering(ClusterConfig config, UdpTransport transport) : IMessageHandler
     {
         public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
         {
-            Assert.True(MonitorProtocol.TryReadQuery(message, out ulong nonce));
-            byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-            MonitorProtocol.WriteAnswer(answer, nonce, new MonitorAnswer { Id = 0 });
-            transport.Answer(source, answer);
+            var calls = new CallServer(config, new ReplicaId(0));
+            calls.On(Questions.Status, (_, _) => new MonitorAnswer { Id = 0 });
+            transport.Answer(source, calls.Answer(message, source));
         }
     }
 }

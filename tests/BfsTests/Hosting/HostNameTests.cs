@@ -44,7 +44,7 @@ public sealed class HostNameTests : IDisposable
         using var client = UdpTransport.ForClient(_peers.Config);
         Assert.Equal(a.AddressOf(new ReplicaId(1)), client.AddressOf(new ReplicaId(1)));
         Assert.Equal(default, client.AddressOf(new ReplicaId(3)));
-        Assert.Null(await MonitorClient.AskAsync(_peers.Config.Replicas[3], TimeSpan.FromSeconds(1)));
+        Assert.Null(await MonitorClient.AskAsync(_peers.Config, _peers.Config.Replicas[3], TimeSpan.FromSeconds(1)));
     }
 
     [Fact]

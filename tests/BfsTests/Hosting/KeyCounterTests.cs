@@ -34,14 +34,14 @@ public sealed class KeyCounterTests : IDisposable
     {
         ulong[] counters = [Own + 1, 500, 500, 500];
         _ = counters.Select((counter, i) => AnswerAsync(i, counter, signer: i)).ToArray();
-        Assert.Equal(500ul, await KeyCounterProtocol.FindLaterAsync(Config, s_client, Own, TimeSpan.FromMinutes(1)));
+        Assert.Equal(500ul, await SignedCounter.FindLaterAsync(Config, s_client, Own, TimeSpan.FromMinutes(1)));
     }
 
     [Fact]
     public async Task One_replica_is_not_believed_even_if_it_answers_for_all()
     {
         _ = Enumerable.Range(0, 4).Select(i => AnswerAsync(i, counter: 500, signer: 3)).ToArray();
-        Assert.Equal(0ul, await KeyCounterProtocol.FindLaterAsync(Config, s_client, Own, TimeSpan.FromSeconds(0.3)));
+        Assert.Equal(0ul, await SignedCounter.FindLaterAsync(Config, s_client, Own, TimeSpan.FromMinutes(1)));
     }
 
     [Fact]
@@ -67,12 +67,12 @@ public sealed class KeyCounterTests : IDisposable
         var store = new MemoryStore();
         store.SaveCounter(s_client.Value, counter);
         using var key = new KeySigner(_keys[signer], () => 0);
-        var answers = new KeyCounterAnswers(Config, new ReplicaId(replica), store, key);
+        var calls = new CallServer(Config, new ReplicaId(replica));
+        new KeyCounterAnswers(Config, new ReplicaId(replica), store, key).AddTo(calls);
         while (true)
         {
             UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
-            if (KeyCounterProtocol.TryReadQuery(query.Buffer, out ClientId client, out ulong asked)
-                && answers.Answer(client, asked) is { } answer)
+            if (calls.Answer(query.Buffer, default) is { } answer)
             {
                 await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
             }

@@ -35,6 +35,7 @@ public sealed class MembershipClientTests : IDisposable
             Administrator = _administrator.PublicKey,
             Replicas = [.. Enumerable.Range(0, 4).Select(i => Start(i).Info)],
         };
+        _replicas.ForEach(replica => replica.AnswerCalls(_config));
     }
 
     public void Dispose()
@@ -59,6 +60,7 @@ public sealed class MembershipClientTests : IDisposable
     private MemberChange Replacement(MemberChange? last, int replica)
     {
         ReplicaInfo successor = Start(replica).Info;
+        _replicas[^1].AnswerCalls(_config);
         return After(last, new MemberChange
         {
             Number = 0,
@@ -335,6 +337,7 @@ public sealed class MembershipClientTests : IDisposable
                 new Administrator($"operator-{i}", KeyFiles.Create(machine.AdministratorKey)))], Threshold: 2),
         };
         Array.ForEach(machines, machine => ClusterFile.Write(machine.ClusterFile, founded));
+        _replicas.ForEach(replica => replica.AnswerCalls(founded));
         MemberChanges On(int machine, bool keeps = false) =>
             new(machines[machine], new Caution(DryRun: false, Force: true)) { KeepsAdministrator = keeps };
         MemberChange[] drafts = OperatorSeat.WithRetirement(founded, Successor(long.MaxValue));
@@ -391,6 +394,8 @@ public sealed class MembershipClientTests : IDisposable
         private readonly List<ulong> _memberQueries = [];
         private volatile bool _stops;
         private ulong? _firstBuildQuery;
+        private volatile CallServer? _calls;
+        private ulong _nonce;
 
         public ScriptedReplica(int id)
         {
@@ -418,6 +423,17 @@ public sealed class MembershipClientTests : IDisposable
         /// <summary>Before each answer come two that vouch for this change: unsigned, and wrongly signed.</summary>
         public MemberChange? ForgedFirst { get; set; }
 
+        public void AnswerCalls(ClusterConfig cluster)
+        {
+            var calls = new CallServer(cluster, Info.Id);
+            calls.On(Questions.Status, (_, _) => new MonitorAnswer { Id = Info.Id.Value });
+            calls.On(Questions.Clock, (_, _) => new ClockReading(new ClusterClock(ClockAhead).NowNanos, 0));
+            calls.On(Questions.Build, (_, _) => Ordinal(_buildQueries, _nonce) < MissesBuildQueries
+                || (MissesFirstBuildQuery && _nonce == (_firstBuildQuery ??= _nonce))
+                    ? null : new BuildReport("scripted", Version, Version));
+            _calls = calls;
+        }
+
         public void Dispose()
         {
             _stops = true;
@@ -443,28 +459,12 @@ public sealed class MembershipClientTests : IDisposable
         private void Handle(ReadOnlySpan<byte> message, EndPoint source)
         {
             MemberChange? last = Chain.LastOrDefault();
-            if (MonitorProtocol.TryReadQuery(message, out ulong nonce))
+            if (MonitorProtocol.TryReadHeader(message, MonitorProtocol.Query, message.Length, out _nonce))
             {
-                byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-                MonitorProtocol.WriteAnswer(answer, nonce, new MonitorAnswer { Id = Info.Id.Value });
-                _socket.SendTo(answer, source);
-            }
-            else if (ClockProtocol.TryReadQuery(message, out nonce))
-            {
-                byte[] answer = new byte[ClockProtocol.SizeBytes];
-                ClockProtocol.WriteAnswer(answer, nonce, Info.Id, new ClusterClock(ClockAhead).NowNanos, 0);
-                _socket.SendTo(answer, source);
-            }
-            else if (BuildProtocol.TryReadQuery(message, out nonce)
-                && Ordinal(_buildQueries, nonce) >= MissesBuildQueries)
-            {
-                if (MissesFirstBuildQuery && nonce == (_firstBuildQuery ??= nonce))
+                if (_calls?.Answer(message, default) is { } answer)
                 {
-                    return;
+                    _socket.SendTo(answer, source);
                 }
-                byte[] answer = new byte[BuildProtocol.SizeBytes];
-                BuildProtocol.WriteAnswer(answer, nonce, Info.Id, new BuildReport("scripted", Version, Version));
-                _socket.SendTo(answer, source);
             }
             else if (KnowsMembers && MemberQuery.TryParse(message, out Digest wanted)
                 && Ordinal(_memberQueries, (uint)MemberQuery.SerialOf(message)) >= MissesMemberQueries)

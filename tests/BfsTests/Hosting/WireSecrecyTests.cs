@@ -92,7 +92,7 @@ public sealed class WireSecrecyTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Only_key_exchange_and_status_are_readable_and_an_absent_client_follows_the_members()
+    public async Task Only_key_exchange_is_readable_and_an_absent_client_follows_the_members()
     {
         ClusterDirectory absent = Machine("client", d => d.ClientKey(_config.Clients[0].Id));
         Assert.All(await MonitorClient.AskAllAsync(_config, s_patience), answer => Assert.NotNull(answer));
@@ -119,7 +119,7 @@ public sealed class WireSecrecyTests : IAsyncLifetime
         byte[][] secrets =
         [
             Encoding.UTF8.GetBytes("confidential"), BitConverter.GetBytes(User), _config.Administrator.ToArray(),
-            Bytes(added.Digest), Bytes(replaced.Digest),
+            Bytes(added.Digest), Bytes(replaced.Digest), Encoding.UTF8.GetBytes(nameof(MonitorAnswer.UptimeMicros)),
         ];
         Assert.Contains(_router.Seen, datagram => MemberEnvelope.Is(datagram));
         foreach (byte[] datagram in _router.Seen)

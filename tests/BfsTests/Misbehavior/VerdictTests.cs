@@ -129,20 +129,19 @@ public sealed class VerdictTests
     public void Any_bytes_of_one_replica_make_a_report_that_confirms_nothing()
     {
         var random = new Random(1);
-        byte[] answer = new byte[MisbehaviorProtocol.SizeBytes];
-        MisbehaviorProtocol.WriteAnswer(answer, 7, default, Says(0), Now);
+        var answer = new PackedTestimony(new byte[64 * ClaimCodec.ClaimBytes], new byte[4 * ClaimCodec.AgeBytes]);
         for (int round = 0; round < 200; round++)
         {
-            random.NextBytes(answer.AsSpan(20));
-            for (int at = 36; at < answer.Length - ClaimCodec.ClaimBytes; at += ClaimCodec.ClaimBytes)
+            random.NextBytes(answer.Claims);
+            random.NextBytes(answer.Recoveries);
+            for (int at = 0; at < answer.Claims.Length - ClaimCodec.ClaimBytes; at += ClaimCodec.ClaimBytes)
             {
                 byte accused = (byte)random.Next(5);
                 byte[] plausible = [0, 0, 0, 0, accused, (byte)random.Next(8), 0, 0, accused, 0, 0, 0];
-                plausible.CopyTo(answer, at);
-                answer[at + 23] &= 1;
+                plausible.CopyTo(answer.Claims, at);
+                answer.Claims[at + 23] &= 1;
             }
-            var report = new MisbehaviorReport(s_config,
-                [MisbehaviorProtocol.ReadAnswer(answer, 7, default, 4, Now), Says(1)], [], Now);
+            var report = new MisbehaviorReport(s_config, [answer.Unpack(4, Now), Says(1)], [], Now);
             Assert.Equal(report.Charges.Count, report.ToJson().Length);
 
             Assert.Empty(report.Faulty);

@@ -3,7 +3,7 @@ using BfsCore.Hosting;
 
 namespace BfsTests.Monitoring;
 
-/// <summary>The replicas' histograms, and the query for them.</summary>
+/// <summary>The replicas' histograms, and their report.</summary>
 public sealed class LatencyTests
 {
     [Theory]
@@ -24,29 +24,15 @@ public sealed class LatencyTests
     }
 
     [Fact]
-    public void An_answer_is_accepted_only_for_its_query_and_replica()
+    public void A_report_has_the_counts_and_none_is_negative()
     {
-        (LatencyHistogram requests, LatencyHistogram syncs) = (new(), new());
-        requests.Record(100);
-        requests.Record(110);
-        syncs.Record(60_000_000);
-        byte[] message = new byte[LatencyProtocol.SizeBytes];
-        LatencyProtocol.WriteQuery(message, 7);
-        Assert.Null(LatencyProtocol.ReadAnswer(message, 7, new ReplicaId(0)));
-        Assert.False(LatencyProtocol.TryReadQuery(message.AsSpan(..^1), out _));
-        Assert.True(LatencyProtocol.TryReadQuery(message, out ulong nonce));
-
-        LatencyProtocol.WriteAnswer(message, nonce, new ReplicaId(2), requests, syncs);
-        Assert.False(LatencyProtocol.TryReadQuery(message, out _));
-        Assert.Null(LatencyProtocol.ReadAnswer(message, 8, new ReplicaId(2)));
-        Assert.Null(LatencyProtocol.ReadAnswer(message, 7, new ReplicaId(1)));
-        LatencyReport report = LatencyProtocol.ReadAnswer(message, 7, new ReplicaId(2))!;
-        Assert.Equal(requests.Counts.ToArray(), report.Requests.Counts);
-        Assert.Equal(syncs.Counts.ToArray(), report.Syncs.Counts);
-        Assert.Equal((210, 60_000_000), (report.Requests.SumMicros, report.Syncs.SumMicros));
-
-        message.AsSpan(24).Fill(0xff);
-        report = LatencyProtocol.ReadAnswer(message, 7, new ReplicaId(2))!;
-        Assert.All([report.Requests.SumMicros, .. report.Requests.Counts], number => Assert.Equal(0, number));
+        var histogram = new LatencyHistogram();
+        histogram.Record(100);
+        histogram.Record(110);
+        var negative = new LatencyCounts([.. Enumerable.Repeat(-1L, LatencyHistogram.Buckets)], -1);
+        LatencyReport report = new LatencyReport(LatencyCounts.Of(histogram), negative).Bounded()!;
+        Assert.Equal(histogram.Counts.ToArray(), report.Requests.Counts);
+        Assert.Equal(210, report.Requests.SumMicros);
+        Assert.All([report.Syncs.SumMicros, .. report.Syncs.Counts], number => Assert.Equal(0, number));
     }
 }

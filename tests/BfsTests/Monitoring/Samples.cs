@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using BfsClient.Commands.Events;
 using BfsClient.Commands.Misbehavior;
 using BfsClient.Commands.Monitoring;
@@ -85,9 +84,7 @@ internal static class Samples
     /// <summary>The replica gives this number for everything.</summary>
     public static MonitoringSample WithLiar(this MonitoringSample sample, int replica, long number)
     {
-        byte[] message = new byte[LatencyProtocol.SizeBytes];
-        LatencyProtocol.WriteAnswer(message, 0, new ReplicaId(replica), new LatencyHistogram(), null);
-        MemoryMarshal.Cast<byte, long>(message.AsSpan(24)).Fill(number);
+        var counts = new LatencyCounts([.. Enumerable.Repeat(number, LatencyHistogram.Buckets)], number);
         sample = sample.With(replica, new MonitorAnswer
         {
             Id = replica,
@@ -100,7 +97,7 @@ internal static class Samples
             ViewChangeAgoMicros = number,
             TransferTarget = number,
             TransferPages = number,
-        }, LatencyProtocol.ReadAnswer(message, 0, new ReplicaId(replica)));
+        }, new LatencyReport(counts, counts).Bounded());
         var usage = new ServiceUsage { SizeBytes = number, FreeBytes = number, Inodes = number };
         return sample with
         {

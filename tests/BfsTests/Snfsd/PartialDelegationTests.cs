@@ -464,10 +464,10 @@ public sealed class PartialDelegationTests : IDisposable
         WriteBack(before: 0, () => _volume.Write(_file, 0, [1]));
         Touch(1, _file);
         As(0).ReturnRecalled();
-        byte[] report = ((ISessionState)_volume.Service).ReadSessions(withLocks: false, asker: null).Encode();
-        ClientSession session = Assert.Single(SessionReport.Decode(report)!.Clients);
-        Assert.Equal((true, false, 1, 1, SessionReport.MaxBytes(clients: 1, forMember: false)),
-            (session.HasDelegation, session.HoldsDrive, session.DelegatedChanges, session.Recalls, report.Length));
+        ClientSession session =
+            Assert.Single(((ISessionState)_volume.Service).ReadSessions(withLocks: false, asker: null).Clients);
+        Assert.Equal((true, false, 1, 1, null, null, null), (session.HasDelegation, session.HoldsDrive,
+            session.DelegatedChanges, session.Recalls, session.Address, session.Host, session.MountPoint));
     }
 
     [Fact]

@@ -1,6 +1,9 @@
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Sessions;
+using BfsTests.Health;
 using BfsTests.Joining;
 using BfsTests.Replication;
 
@@ -26,6 +29,12 @@ public sealed class SessionTests
     };
 
     private static readonly SessionReport s_truth = new([s_session], [s_lock]);
+
+    private static readonly ClusterConfig s_config = new()
+    {
+        Replicas = [new ReplicaInfo(new ReplicaId(0), "127.0.0.1", 0, default)],
+        Clients = [new(s_first, "", default, false, []), new(s_second, "", default, false, [])],
+    };
 
     [Fact]
     public void One_liar_can_neither_add_nor_hide_nor_change_anything_even_while_a_replica_is_down()
@@ -59,14 +68,30 @@ public sealed class SessionTests
     [Fact]
     public void A_report_survives_encoding_and_no_truncation_of_it_is_accepted()
     {
-        byte[] bytes = s_truth.Encode();
-        Assert.Equal(s_truth.Clients, SessionReport.Decode(bytes)!.Clients);
-        Assert.Equal(s_truth.Locks, SessionReport.Decode(bytes)!.Locks);
+        byte[] bytes = SessionQuery.Sessions.Write(s_truth);
+        Assert.Equal(s_truth.Clients, Carry(s_truth).Clients);
+        Assert.Equal(s_truth.Locks, Carry(s_truth).Locks);
         Assert.All(Enumerable.Range(0, bytes.Length),
-            length => Assert.Null(SessionReport.Decode(bytes.AsSpan(0, length))));
+            length => Assert.Null(SessionQuery.Sessions.ReadAnswer(bytes.AsSpan(0, length), s_config)));
 
-        var longest = new SessionReport([], [s_lock with { Path = new string('漢', 5000) + "end" }]);
-        Assert.Matches("^[.]{3}漢{250}end$", SessionReport.Decode(longest.Encode())!.Locks[0].Path);
+        Assert.Matches("^[.]{3}漢{250}end$", CarryPath(new string('漢', 5000) + "end"));
+        Assert.Equal("half \ufffd a pair", CarryPath("half \ud800 a pair"));
+
+        static string? CarryPath(string path) => Carry(new([], [s_lock with { Path = path }])).Locks[0].Path;
+    }
+
+    [Fact]
+    public void No_report_of_a_liar_changes_the_sessions()
+    {
+        foreach (byte[] lie in JsonLiar.Variants(SessionQuery.Sessions.Write(s_truth)))
+        {
+            if (SessionQuery.Sessions.ReadAnswer(lie, s_config) is { } report)
+            {
+                DriveSessions merged = DriveSessions.Merge([report, s_truth, s_truth], Quorums.Byzantine(1))!;
+                Assert.Equal(s_truth.Clients, merged.Clients);
+                Assert.Equal(s_truth.Locks, merged.Locks);
+            }
+        }
     }
 
     [Fact]
@@ -75,40 +100,60 @@ public sealed class SessionTests
         var presence = new ClientPresence([s_first], _ => 0);
         presence.NoteBeacon(s_first, new Beacon(1, 1, IsMounted: true, "attic", "/drive", Version: 9), "::1", 0);
         Assert.Equal(0, presence.AddTo([], withPlaces: false, 0)[0].Version);
-        SessionReport current = SessionReport.Decode(
-            new SessionReport(presence.AddTo([], withPlaces: false, 0, withVersions: true), []).Encode())!;
+        SessionReport current = Carry(new(presence.AddTo([], withPlaces: false, 0, withVersions: true), []));
         Assert.Equal(9, DriveSessions.Merge([current, current, s_truth], Quorums.Byzantine(1))!.Clients[0].Version);
         Assert.Equal(0, DriveSessions.Merge([current, s_truth, s_truth], Quorums.Byzantine(1))!.Clients[0].Version);
     }
 
     [Fact]
-    public void The_longest_reports_have_the_size_that_an_asker_accepts()
+    public void The_longest_reports_have_a_size_that_an_asker_accepts()
     {
+        const int most = int.MaxValue;
         string text = new('漢', SessionReport.MaxTextLength);
-        ClientSession client = s_session with { Address = text, Host = text, MountPoint = text, Version = 9 };
-        var longest = new SessionReport([client, client],
-            [.. Enumerable.Repeat(s_lock with { Path = text }, SessionReport.MaxLocks)]);
-        Assert.Equal(SessionReport.MaxBytes(2, forMember: true), longest.Encode().Length);
-        Assert.Equal(SessionReport.MaxBytes(2, forMember: false),
-            new SessionReport([new(s_first), new(s_second)], []).Encode().Length);
+        var bare = new ClientSession(s_first)
+        {
+            IsMounted = true,
+            HeardAgoMillis = long.MaxValue,
+            Locks = most,
+            HasDelegation = true,
+            HoldsDrive = true,
+            DelegatedChanges = most,
+            Recalls = most,
+            Orphans = most,
+            Version = most,
+        };
+        ClientSession client = bare with { Address = text, Host = text, MountPoint = text };
+        var held = new SessionLock(s_first, uint.MaxValue, text, true, true, ulong.MaxValue, ulong.MaxValue);
+        ClusterConfig config = s_config with { Clients = new ClientInfo[1024] };
+        var snapshot = new SnapshotInfo(1, new string('s', SnapshotWire.MaxNameBytes), 0, 0, 0, 0, 0);
+
+        Fits(SessionQuery.Sessions, new SessionReport([.. Enumerable.Repeat(bare, 1024)], []));
+        Fits(SessionQuery.MemberSessions, Sealed(new SessionReport([.. Enumerable.Repeat(client, 1024)],
+            [.. Enumerable.Repeat(held, SessionReport.MaxLocks)])));
+        Fits(SessionQuery.Snapshots, Sealed(new SnapshotReport(new SnapshotList(1, 0, false, default, default,
+                [.. Enumerable.Repeat(snapshot, 2 * SnapshotWire.MaxPerOrigin)]),
+            [.. Enumerable.Repeat(new SnapshotMount(text, text, text), SnapshotReport.MaxMounts)])));
+
+        void Fits<TQuery, TAnswer>(Question<TQuery, TAnswer> question, TAnswer answer) =>
+            Assert.InRange(question.Write(answer).Length, question.MaxBytes(config) / 2, question.MaxBytes(config));
+
+        static byte[] Sealed<T>(T report) => SessionQuery.Seal(report, new CallCipher([1], []), default, default);
     }
 
     [Fact]
     public async Task A_liar_cannot_make_the_monitoring_fetch_an_impossibly_long_report()
     {
-        byte[] lie = new byte[100_000];
-        int lastOffset = -1;
-        using var liar = new AnsweringPort(new ReplicaInfo(new ReplicaId(0), "127.0.0.1", 0, default), query =>
+        var calls = new CallServer(s_config, new ReplicaId(0));
+        calls.On(Topic.Sessions, (_, _) => new byte[100_000]);
+        HashSet<string> queries = [];
+        using var liar = new AnsweringPort(s_config.Replicas[0], query =>
         {
-            byte[] answer = new byte[SessionProtocol.SizeBytes];
-            _ = SessionProtocol.TryReadQuery(query, out ulong nonce, out lastOffset, out _, out _);
-            SessionProtocol.WriteAnswer(answer, nonce, lie, lastOffset);
-            return answer;
+            queries.Add(Convert.ToHexString(query));
+            return calls.Answer(query, default);
         });
-        var config = new ClusterConfig { Replicas = [liar.Replica], Clients = [new(s_first, "", default, false, [])] };
 
-        Assert.Null(await SessionQuery.AskAsync(config, TimeSpan.FromSeconds(60)));
-        Assert.Equal(0, lastOffset);
+        Assert.Null(await SessionQuery.AskAsync(s_config with { Replicas = [liar.Replica] }, TimeSpan.FromSeconds(60)));
+        Assert.Single(queries);
     }
 
     [Fact]
@@ -123,13 +168,16 @@ public sealed class SessionTests
         };
         var ticket = new SessionTicket(s_first.Value, client);
         var accepted = new AcceptedTickets(replica);
-        SessionCipher asker = ticket.CipherFor(config.Replicas[0])!;
+        CallCipher asker = ticket.CipherFor(config.Replicas[0])!;
 
         byte[] report = accepted.Find(ticket.Bytes, config, 0)!.Seal("report"u8, "query 1"u8);
         Assert.Equal("report"u8, asker.Open(report, "query 1"u8)!);
         Assert.Null(asker.Open(report, "query 2"u8));
         Assert.Null(asker.Open(new AcceptedTickets(impostor).Find(ticket.Bytes, config, 0)!.Seal([], []), []));
         Assert.Null(accepted.Find(ticket.Bytes, config with { Clients = [member with { IsRevoked = true }] }, 0));
+
+        Assert.Null(accepted.Find(ticket.Bytes[1..], config, 0));
+        Assert.Null(accepted.Find([], config, 0));
 
         var forged = new SessionTicket(s_first.Value, impostor);
         Assert.All(Enumerable.Range(0, 60), _ => Assert.Null(accepted.Find(forged.Bytes, config, 0)));
@@ -158,7 +206,7 @@ public sealed class SessionTests
         Assert.Null(At(32));
         Assert.False(presence.AddTo([new ClientSession(s_first) { Locks = 1 }], true, 32 * Second)[0].IsMounted);
 
-        // A mount of an earlier release only announces keys.
+        // A program that uses the library only announces keys.
         counter++;
         Assert.Equal((true, null), (At(40)!.IsMounted, At(40)!.Host));
         presence.NoteBeacon(s_first, beacon, "::1", 41 * Second);
@@ -167,6 +215,9 @@ public sealed class SessionTests
 
         ClientSession? At(long seconds) => presence.AddTo([], withPlaces: true, seconds * Second).SingleOrDefault();
     }
+
+    private static SessionReport Carry(SessionReport report) =>
+        SessionQuery.Sessions.ReadAnswer(SessionQuery.Sessions.Write(report), s_config)!;
 
     private static KeySigner NewSigner() => new(InMemoryCluster.NewKeyPair(), () => 0);
 }

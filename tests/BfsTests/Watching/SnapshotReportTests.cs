@@ -1,6 +1,8 @@
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Sessions;
+using BfsTests.Health;
 
 namespace BfsTests.Watching;
 
@@ -24,18 +26,34 @@ public sealed class SnapshotReportTests
         foreach (SnapshotReport lie in lies)
         {
             SnapshotReport merged = SnapshotReport.Merge([lie, s_truth, s_truth, s_truth], Quorums.Byzantine(1))!;
-            Assert.Equal(s_truth.Encode(), merged.Encode());
+            Assert.Equal(Encode(s_truth), Encode(merged));
         }
         // A stale replica may agree with the liar.
         Assert.Null(SnapshotReport.Merge([lies[0], lies[0], s_truth, s_truth], Quorums.Byzantine(1)));
     }
 
     [Fact]
-    public void A_report_survives_encoding_and_a_truncated_one_has_no_snapshot()
+    public void A_report_survives_encoding_and_no_truncation_of_it_is_accepted()
     {
-        byte[] bytes = s_truth.Encode();
-        Assert.Equal(bytes, SnapshotReport.Decode(bytes)!.Encode());
-        Assert.All(Enumerable.Range(0, bytes.Length),
-            length => Assert.Empty(SnapshotReport.Decode(bytes.AsSpan(0, length))?.List.Snapshots ?? []));
+        byte[] bytes = Encode(s_truth);
+        Assert.Equal(s_truth.List.Snapshots, Decode(bytes)!.List.Snapshots);
+        Assert.Equal(bytes, Encode(Decode(bytes)!));
+        Assert.All(Enumerable.Range(0, bytes.Length), length => Assert.Null(Decode(bytes[..length])));
     }
+
+    [Fact]
+    public void No_JSON_of_a_liar_changes_the_list()
+    {
+        foreach (SnapshotReport lie in JsonLiar.Variants(Encode(s_truth)).Select(Decode).OfType<SnapshotReport>())
+        {
+            Assert.Equal(Encode(s_truth),
+                Encode(SnapshotReport.Merge([lie, s_truth, s_truth, s_truth], Quorums.Byzantine(1))!));
+        }
+    }
+
+    private static byte[] Encode(SnapshotReport report) => CallJson.Write(SessionJson.Default, report);
+
+    private static SnapshotReport? Decode(byte[] json) =>
+        CallJson.TryRead(SessionJson.Default, json, out SnapshotReport? report) && report.IsWellFormed()
+            ? report : null;
 }

@@ -451,25 +451,24 @@ public sealed class RecoveryGuardTests : IDisposable
     /// <summary>Ends when the socket is closed.</summary>
     private async Task AnswerAsync(int replica)
     {
-        byte[] answer = new byte[MonitorProtocol.AnswerBytes];
-        byte[] figures = new byte[FiguresProtocol.SizeBytes];
+        var calls = new CallServer(_config, new ReplicaId(replica));
+        ulong nonce = 0;
+        calls.On(Questions.Status, (_, _) =>
+        {
+            if (replica == 3)
+            {
+                _queries[nonce] = true;
+            }
+            return _answers[replica];
+        });
+        calls.On(Questions.Figures, (_, _) => _figures ?? new ReplicaFigures { [Figure.TransferStalledMicros] = 0 });
         while (true)
         {
             UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
-            if (MonitorProtocol.TryReadQuery(query.Buffer, out ulong nonce))
+            if (MonitorProtocol.TryReadHeader(query.Buffer, MonitorProtocol.Query, query.Buffer.Length, out nonce)
+                && calls.Answer(query.Buffer, default) is { } answer)
             {
-                if (replica == 3)
-                {
-                    _queries[nonce] = true;
-                }
-                MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica]);
                 await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
-            }
-            else if (FiguresProtocol.TryReadQuery(query.Buffer, out nonce))
-            {
-                FiguresProtocol.WriteAnswer(figures, nonce, new ReplicaId(replica),
-                    _figures ?? new ReplicaFigures { [Figure.TransferStalledMicros] = 0 });
-                await _sockets[replica].SendAsync(figures, query.RemoteEndPoint).ConfigureAwait(false);
             }
         }
     }

@@ -157,16 +157,25 @@ public sealed class StateConfigTests : IDisposable
     }
 
     [Fact]
+    public void A_blank_replica_must_have_the_keys_of_f_plus_one_others()
+    {
+        ClusterConfig edited = _config with { Administrator = PublicKeys.ToPoint(InMemoryCluster.NewKeyPair().Q) };
+        RunOther(1, _config);
+        RunOther(3, _config);
+        Assert.Contains("differs from that of replicas 1, 3: it has other keys", Refusal(edited),
+            StringComparison.Ordinal);
+        Start(_config);
+    }
+
+    [Fact]
     public void Answers_with_control_characters_are_ignored()
     {
-        byte[] answer = new byte[SettingsProtocol.SizeBytes];
-        SettingsProtocol.WriteAnswer(answer, 1, s_id, "mode=bft;|a=1;"u8);
-        Assert.Equal("bft", SettingsProtocol.ReadAnswer(answer, 1, s_id)!.Fixed["mode"]);
-        Assert.All(["mode=\e[2J;|", "a=1;a=2;|", "a;|", "", "||"], text =>
-        {
-            SettingsProtocol.WriteAnswer(answer, 1, s_id, System.Text.Encoding.ASCII.GetBytes(text));
-            Assert.Null(SettingsProtocol.ReadAnswer(answer, 1, s_id));
-        });
+        Assert.Equal("bft", Read("""{"Fixed":{"mode":"bft"},"Tunable":{"a":"1"}}""")!.Fixed["mode"]);
+        Assert.Null(Read("""{"Fixed":{"mode":"\u001b[2J"},"Tunable":{}}"""));
+        Assert.Null(Read("""{"Fixed":{},"Tunable":{"\u001b[2J":"1"}}"""));
+
+        SettingsReport? Read(string json) =>
+            Questions.Settings.ReadAnswer(System.Text.Encoding.ASCII.GetBytes(json), _config);
     }
 
     private ClusterConfig WithClient(Func<ClientInfo, ClientInfo> edit) =>
@@ -192,19 +201,21 @@ public sealed class StateConfigTests : IDisposable
     private void RunOther(int id, ClusterConfig config)
     {
         _others.Add(new UdpClient(new IPEndPoint(IPAddress.Loopback, _config.Replicas[id].Port)));
-        _ = AnswerAsync(_others[^1], new ReplicaId(id), SettingsProtocol.Encode(SettingsReport.Of(config)));
+        var calls = new CallServer(config, new ReplicaId(id));
+        SettingsReport report = ClusterFields.Report(config);
+        calls.On(Questions.Settings, (_, _) => report);
+        calls.On(Questions.Build, (_, _) => new BuildReport());
+        _ = AnswerAsync(_others[^1], calls);
     }
 
     /// <summary>Ends when the socket is closed.</summary>
-    private static async Task AnswerAsync(UdpClient socket, ReplicaId id, byte[] report)
+    private static async Task AnswerAsync(UdpClient socket, CallServer calls)
     {
-        byte[] answer = new byte[SettingsProtocol.SizeBytes];
         while (true)
         {
             UdpReceiveResult query = await socket.ReceiveAsync().ConfigureAwait(false);
-            if (SettingsProtocol.TryReadQuery(query.Buffer, out ulong nonce))
+            if (calls.Answer(query.Buffer, default) is { } answer)
             {
-                SettingsProtocol.WriteAnswer(answer, nonce, id, report);
                 await socket.SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
             }
         }

@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 
-namespace BfsCore.Hosting.Sessions;
+namespace BfsCore.Hosting;
 
-/// <summary>AES-GCM under the key of one <see cref="SessionTicket"/> at one replica, with random nonces.</summary>
-internal sealed class SessionCipher
+/// <summary>AES-GCM with random nonces, under a key that is derived from a secret. Thread-safe.</summary>
+internal sealed class CallCipher
 {
     public const int OverheadBytes = NonceBytes + TagBytes;
 
@@ -12,11 +12,8 @@ internal sealed class SessionCipher
 
     private readonly byte[] _key = new byte[16];
 
-    public SessionCipher(ReadOnlySpan<byte> secret, ReadOnlySpan<byte> salt) =>
-        HKDF.DeriveKey(HashAlgorithmName.SHA256, secret, _key, salt, "bfs sessions"u8);
-
-    /// <summary>For reports that anybody may read: it only detects parts that do not belong together.</summary>
-    public static SessionCipher Public { get; } = new("public"u8, salt: default);
+    public CallCipher(ReadOnlySpan<byte> secret, ReadOnlySpan<byte> salt) =>
+        HKDF.DeriveKey(HashAlgorithmName.SHA256, secret, _key, salt, "bfs call"u8);
 
     /// <param name="context">Is not sent, and must be the same when the message is opened.</param>
     public byte[] Seal(ReadOnlySpan<byte> plain, ReadOnlySpan<byte> context)

@@ -6,10 +6,10 @@ using BfsCore.State;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>A replica's side of <see cref="FiguresProtocol"/>.</summary>
+/// <summary>Measures and collects a replica's <see cref="ReplicaFigures"/>.</summary>
 /// <param name="replica">Null for an unreplicated server, which only saves.</param>
-internal sealed class FiguresQuery(ReplicaId id, UdpTransport transport, EventLoop loop, Replica? replica,
-    StateSaver saver, Func<ScrubProgress> scrubbing, ChunkStore? chunks, SessionAnswers? sessions) : IStatusQuery
+internal sealed class FigureMeter(UdpTransport transport, EventLoop loop, Replica? replica, StateSaver saver,
+    Func<ScrubProgress> scrubbing, ChunkStore? chunks, SessionAnswers? sessions)
 {
     private readonly TransferMeter _transfer = new();
     private readonly TransferMeter _repair = new();
@@ -30,17 +30,7 @@ internal sealed class FiguresQuery(ReplicaId id, UdpTransport transport, EventLo
         _repair.Add(health.MissingBytes > health.LostBytes ? new TransferCounts(repaired, repaired) : null, now);
     }
 
-    public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
-    {
-        if (!FiguresProtocol.TryReadQuery(message, out ulong nonce))
-        {
-            return false;
-        }
-        Span<byte> answer = stackalloc byte[FiguresProtocol.SizeBytes];
-        FiguresProtocol.WriteAnswer(answer, nonce, id, Collect(loop.Now));
-        transport.Answer(source, answer);
-        return true;
-    }
+    public void AddTo(CallServer calls) => calls.On(Questions.Figures, (_, _) => Collect(loop.Now));
 
     private void NoteSaves(long nowMicros)
     {
