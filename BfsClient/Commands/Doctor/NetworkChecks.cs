@@ -108,7 +108,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     private async Task<Finding> StreamsAsync(Probe[][] probes) =>
         Streams(config, await Task.WhenAll(config.Replicas.Select(replica =>
             Array.Find(probes[replica.Id.Value], probe => probe.Answers) is { Address: var address }
-                ? StreamProbe.RunAsync(address, replica.Id, answers: true, StreamTimeout)
+                ? StreamProbe.RunAsync(address, replica.Id, StreamTimeout)
                 : Task.FromResult(StreamPath.Open))).ConfigureAwait(false));
 
     /// <param name="paths">By replica.</param>

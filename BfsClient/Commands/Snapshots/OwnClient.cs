@@ -103,7 +103,7 @@ internal sealed class OwnClient : IDisposable
                 return sessions;
             }
         }
-        throw new CommandException("the replicas do not answer, or are of an earlier release; see \"bfs status\"");
+        throw new CommandException("the replicas do not answer; see \"bfs status\"");
     }
 
     private T Own<T>(T resource)

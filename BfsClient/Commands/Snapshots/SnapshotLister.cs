@@ -52,7 +52,7 @@ internal sealed class SnapshotLister(DriveConnection drive)
     private SnapshotReport? Query() => Members.Mode == ClusterMode.NoRep || Ticket is not { } ticket ? null
         : SessionQuery.AskForSnapshotsAsync(Members, s_timeout, ticket).GetAwaiter().GetResult();
 
-    /// <returns>Null if it is left to a client's key, which earlier releases need.</returns>
+    /// <returns>Null if it is left to a client's key.</returns>
     private SnapshotList? AskHosts()
     {
         using var status = new StatusLine("asking the replicas");
@@ -68,7 +68,7 @@ internal sealed class SnapshotLister(DriveConnection drive)
                 return null;
             }
         }
-        throw new CommandException("the replicas do not list the snapshots: they are down, do not know this machine's "
-            + "key, or are of an earlier release, which answers only clients; see \"bfs status\"");
+        throw new CommandException("the replicas do not list the snapshots: they are down, or do not know this "
+            + "machine's key; see \"bfs status\"");
     }
 }

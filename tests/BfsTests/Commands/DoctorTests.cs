@@ -7,6 +7,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsTests.Chain;
+using BfsTests.Joining;
 
 namespace BfsTests.Commands;
 
@@ -81,6 +82,9 @@ public sealed class DoctorTests : IDisposable
         other.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         int taken = ((IPEndPoint)other.LocalEndPoint!).Port;
         ClusterConfig config = ClusterFounder.Create(_directory, new ClusterPlan());
+        var foreign = new CallServer(config with { Administrator = default }, new ReplicaId(3));
+        using var stranger =
+            new AnsweringPort(config.Replicas[3] with { Port = 0 }, query => foreign.Answer(query, default));
         config = config with
         {
             Replicas =
@@ -88,7 +92,8 @@ public sealed class DoctorTests : IDisposable
                 config.Replicas[0] with { Port = taken },
                 config.Replicas[1] with { Host = "unknown.invalid" },
                 // Where no cluster of another test can start meanwhile.
-                .. config.Replicas.Skip(2).Select(r => r with { Host = $"127.0.1.{r.Id.Value}", Port = taken }),
+                config.Replicas[2] with { Host = "127.0.1.2", Port = taken },
+                stranger.Replica,
             ]
         };
         Finding[] findings = [.. new NetworkChecks(_directory, config).All()];
@@ -96,6 +101,7 @@ public sealed class DoctorTests : IDisposable
         Assert.Contains($"another program uses UDP port {taken}", findings[0].Found, StringComparison.Ordinal);
         Assert.Contains("unknown.invalid is unknown", findings[1].Found, StringComparison.Ordinal);
         Assert.StartsWith("bfs replica start 2 ", findings[2].ToDo, StringComparison.Ordinal);
+        Assert.EndsWith("is a replica with another cluster.json", findings[3].Found, StringComparison.Ordinal);
     }
 
     [Theory]

@@ -26,14 +26,10 @@ internal static class StreamProbe
     /// <summary>Several packets of any MTU, and more than TCP's initial window.</summary>
     public const int PayloadBytes = 32 << 10;
 
-    /// <summary>Builds that speak this protocol version answer; earlier ones only greet.</summary>
-    public const int FirstVersion = 9;
-
     public static ReadOnlyMemory<byte> Payload { get; } = new byte[PayloadBytes];
 
-    /// <param name="answers">False to wait for the greeting only.</param>
     /// <param name="timeout">For the greeting, and again for the answer.</param>
-    public static async Task<StreamPath> RunAsync(IPEndPoint address, ReplicaId replica, bool answers, TimeSpan timeout)
+    public static async Task<StreamPath> RunAsync(IPEndPoint address, ReplicaId replica, TimeSpan timeout)
     {
         using var limit = new CancellationTokenSource(timeout);
         byte[] bytes = new byte[StreamHandshake.SizeBytes + PayloadBytes];
@@ -48,15 +44,11 @@ internal static class StreamProbe
             {
                 return StreamPath.Closed;
             }
-            if (answers)
-            {
-                failure = StreamPath.Stalled;
-                limit.CancelAfter(timeout);
-                StreamHandshake.WriteSender(bytes, Sender);
-                await stream.WriteAsync(bytes.AsMemory(StreamHandshake.GreetingBytes), limit.Token)
-                    .ConfigureAwait(false);
-                await stream.ReadExactlyAsync(bytes, 0, PayloadBytes, limit.Token).ConfigureAwait(false);
-            }
+            failure = StreamPath.Stalled;
+            limit.CancelAfter(timeout);
+            StreamHandshake.WriteSender(bytes, Sender);
+            await stream.WriteAsync(bytes.AsMemory(StreamHandshake.GreetingBytes), limit.Token).ConfigureAwait(false);
+            await stream.ReadExactlyAsync(bytes, 0, PayloadBytes, limit.Token).ConfigureAwait(false);
             return StreamPath.Open;
         }
         catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)

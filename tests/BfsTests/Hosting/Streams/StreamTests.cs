@@ -399,31 +399,25 @@ public sealed class StreamTests : IDisposable
         _ = End(0, At(0));
         var timeout = TimeSpan.FromSeconds(30);
 
-        Assert.Equal(StreamPath.Open, await StreamProbe.RunAsync(At(0), new ReplicaId(0), answers: true, timeout));
-        Assert.Equal(StreamPath.Closed, await StreamProbe.RunAsync(At(0), new ReplicaId(1), answers: true, timeout));
-        Assert.Equal(StreamPath.Closed, await StreamProbe.RunAsync(At(2), new ReplicaId(0), answers: true, timeout));
+        Assert.Equal(StreamPath.Open, await StreamProbe.RunAsync(At(0), new ReplicaId(0), timeout));
+        Assert.Equal(StreamPath.Closed, await StreamProbe.RunAsync(At(0), new ReplicaId(1), timeout));
+        Assert.Equal(StreamPath.Closed, await StreamProbe.RunAsync(At(2), new ReplicaId(0), timeout));
     }
 
-    /// <param name="answers">False for an earlier build, which only greets.</param>
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task The_probe_needs_more_than_the_greeting(bool answers)
+    [Fact]
+    public async Task The_probe_needs_more_than_the_greeting()
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
         Task<StreamPath> probe =
-            StreamProbe.RunAsync((IPEndPoint)listener.LocalEndpoint, default, answers, TimeSpan.FromSeconds(30));
+            StreamProbe.RunAsync((IPEndPoint)listener.LocalEndpoint, default, TimeSpan.FromSeconds(30));
         using Socket peer = await listener.AcceptSocketAsync();
         byte[] onePacket = new byte[1_400];
         StreamHandshake.WriteGreeting(onePacket, 0);
         await peer.SendAsync(onePacket);
-        if (answers)
-        {
-            peer.Shutdown(SocketShutdown.Send);
-        }
+        peer.Shutdown(SocketShutdown.Send);
 
-        Assert.Equal(answers ? StreamPath.Stalled : StreamPath.Open, await probe);
+        Assert.Equal(StreamPath.Stalled, await probe);
     }
 
     private static ClusterConfig NewConfig()
