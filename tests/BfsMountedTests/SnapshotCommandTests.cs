@@ -83,11 +83,11 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
             {s_bfs}
             mkdir desk; cd desk; for i in $(seq 20); do echo $i > $i; done
             exec 3> open; echo buffered >&3
-            bfs snapshot create monday > /dev/null; exec 3>&-
+            bfs snapshot create monday &> /dev/null; exec 3>&-
             cat ../.snapshots/monday/desk/open
             rm 1; echo new > new; echo changed > 2; chmod 600 3
             bfs snapshot diff monday
-            bfs snapshot restore monday ./ > /dev/null
+            bfs snapshot restore monday ./ &> /dev/null
             diff -r . ../.snapshots/monday/desk
             """);
         Assert.Equal("buffered\nremoved    /desk/1\ncontent    /desk/2\nattributes /desk/3\nadded      /desk/new\n",
