@@ -55,7 +55,6 @@ internal sealed class Relay : IDisposable
             SilenceSeconds = options.SilenceSeconds,
             ChangeStore = options.ChangeStore,
             RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
-            HasVersion8 = () => cluster is { HasVersion8: true },
             CarriesBulk = () => cluster?.CarriesBulk == true,
             Chunks = cluster?.Chunks,
         };
@@ -287,7 +286,8 @@ internal sealed class Relay : IDisposable
         return _cluster?.Failure ?? status switch
         {
             Errno.Ok => "",
-            null => $"the replicas did not answer within {_options.ConnectMillis / 1000} s",
+            null => $"the replicas did not answer within {_options.ConnectMillis / 1000} s. Check that they run, and "
+                + "have this machine's release (bfs status)",
             Errno.ENOENT when _options.Mount.Snapshot is { } name =>
                 $"the drive has no snapshot named '{name}'; bfs snapshot list shows those that it has",
             Errno.EAGAIN => "the replicas have not taken all changes that an earlier mount saved; mount again",

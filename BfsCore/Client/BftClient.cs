@@ -44,7 +44,7 @@ public sealed class BftClient
         PeerKeys = new ClientPeerKeys(id, config.N, _keys, _clock);
         _schedule = new KeySchedule(config, _clock, links);
         _members = new ClientMembers(id, config, network, exchange, _keys, change => MembersChanged?.Invoke(change));
-        Lease = new ClientLease(config.N, config.Quorum, SendLease, () => HasVersion8);
+        Lease = new ClientLease(config.N, config.Quorum, SendLease);
         var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, _losses);
         _requests = new RequestSender(context, network, entropy, _schedule, links);
         _accusations = new ClientAccusations(id, _clock, _keys, _members, network);
@@ -59,16 +59,13 @@ public sealed class BftClient
     /// <summary>
     /// Called when a reply reveals that a power failure of the replicas undid operations that had completed since the
     /// last durable one. The call precedes <see cref="IClientHandler.Completed"/> of every durable operation that was
-    /// started after a lost one had completed. Needs replicas that use version 8.
+    /// started after a lost one had completed.
     /// </summary>
     public Action? OperationsLost
     {
         get => _replies.OperationsLost;
         set => _replies.OperationsLost = value;
     }
-
-    /// <inheritdoc cref="LossDetector.HasVerifiers"/>
-    internal bool HasVersion8 => _losses.HasVerifiers;
 
     /// <summary>The replicas' promises to tell this client of changes.</summary>
     public ClientLease Lease { get; }
@@ -114,11 +111,8 @@ public sealed class BftClient
     /// <summary>The service's <see cref="IService.MaxOperationBytes"/>.</summary>
     internal int MaxOperationBytes { get; init; } = Limits.MaxOperationBytes;
 
-    /// <summary>
-    /// Whether bulk requests pay now. They complete in any case once this has been true: all replicas read them.
-    /// </summary>
-    internal bool CarriesBulk =>
-        BulkLimits.IsBulk(MaxOperationBytes) && HasVersion8 && _network.CarriesBulk;
+    /// <summary>Whether bulk requests pay now. They complete in any case.</summary>
+    internal bool CarriesBulk => BulkLimits.IsBulk(MaxOperationBytes) && _network.CarriesBulk;
 
     /// <summary>The configuration with the changes that this client has followed.</summary>
     internal ClusterConfig Members => _members.Members;

@@ -29,7 +29,6 @@ public sealed class ClientLease
     private readonly int _quorum;
     private readonly Promise[] _promises;
     private readonly Sender _ask;
-    private readonly Func<bool> _areWaiversHonored;
     private readonly LeaseWaivers _waivers;
 
     // Stamps of the parts that changed since everything did last.
@@ -41,10 +40,9 @@ public sealed class ClientLease
     private long _renewedMicros = -RenewMicros;
     private long _usedMicros = long.MinValue / 2;
 
-    /// <param name="areWaiversHonored">Replicas before version 8 reject a LEASE with waivers.</param>
-    internal ClientLease(int n, int quorum, Sender ask, Func<bool> areWaiversHonored)
+    internal ClientLease(int n, int quorum, Sender ask)
     {
-        (_quorum, _ask, _areWaiversHonored) = (quorum, ask, areWaiversHonored);
+        (_quorum, _ask) = (quorum, ask);
         _promises = new Promise[n];
         _waivers = new LeaseWaivers(quorum, TermMicros);
     }
@@ -151,7 +149,7 @@ public sealed class ClientLease
         _askedMicros = Math.Max(nowMicros, _askedMicros + 1);
         Span<ushort> waived = stackalloc ushort[Lease.MaxWaived];
         _ask(replica, _epochMicros + _askedMicros, _promises[replica].Incarnation, told,
-            _areWaiversHonored() ? waived[.._waivers.List(_askedMicros, waived)] : []);
+            waived[.._waivers.List(_askedMicros, waived)]);
     }
 
     /// <summary>An authentic GRANT, which is taken note of at once.</summary>
@@ -212,7 +210,7 @@ public sealed class ClientLease
     {
         for (int i = 0; i < grant.Count && grant.Number > promise.Told; i++)
         {
-            if (MayWaive?.Invoke(grant.Part(i)) == true && _areWaiversHonored())
+            if (MayWaive?.Invoke(grant.Part(i)) == true)
             {
                 _waivers.NoteInvalidated(grant.Part(i), promise.RoundTripMicros, nowMicros);
             }

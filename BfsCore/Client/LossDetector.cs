@@ -27,9 +27,6 @@ internal sealed class LossDetector
     /// <summary>Whether all completed requests are linked.</summary>
     public bool IsSettled => _unlinked.Count == 0;
 
-    /// <summary>The replicas are known to use version 8 or a later one.</summary>
-    public bool HasVerifiers => _verifiedAfter != long.MaxValue;
-
     /// <returns>The serial number of a new ordered request.</returns>
     public long Issue() => ++Issued;
 

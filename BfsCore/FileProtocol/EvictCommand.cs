@@ -3,9 +3,6 @@ namespace BfsCore.FileProtocol;
 /// <summary>Ends a client's session. Like a <see cref="DriveCommand"/>, it travels in a signed change.</summary>
 internal readonly record struct EvictCommand(ClientId Client)
 {
-    /// <summary>The protocol version from which the replicas execute it.</summary>
-    public const int FirstVersion = 9;
-
     /// <summary>The first byte, with which no <see cref="DriveCommand"/> begins.</summary>
     private const byte Tag = 0xE0;
 

@@ -287,7 +287,7 @@ internal struct FileAttributes
     }
 
     // An encrypted file's mark takes the upper bits of Reserved0 and Reserved1, and Rdev. Its IsImmutable is always set
-    // on the wire, so that mounts of earlier releases neither open it for writing nor predict changes to it.
+    // on the wire, and TrulyImmutable has the real flag. Stored replies have this layout, so it stays.
     private const uint HasKeyring = 1 << 10, TrulyImmutable = 1 << 11;
     private const int KeyShift = 12, FirstKeyShift = 18, HighSaltShift = 24, LowSaltBits = 48;
     private const uint KeyMask = 63;
@@ -464,7 +464,7 @@ internal enum Errno
     ELOOP = 40,
     ENODATA = 61,
 
-    /// <summary>The data is in a chunk. Only programs on mounts of earlier releases see it.</summary>
+    /// <summary>The data is in a chunk. The mount then reads it from there.</summary>
     EREMOTE = 66,
     EPROTO = 71,
     EOVERFLOW = 75,

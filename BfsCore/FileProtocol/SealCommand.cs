@@ -6,9 +6,6 @@ namespace BfsCore.FileProtocol;
 /// </summary>
 internal readonly record struct SealCommand(bool IsSealed)
 {
-    /// <summary>The protocol version from which the replicas execute it.</summary>
-    public const int FirstVersion = 9;
-
     /// <summary>The first byte, with which no other command begins.</summary>
     private const byte Tag = 0xE1;
 

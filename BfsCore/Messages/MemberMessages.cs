@@ -98,10 +98,10 @@ internal readonly record struct WantedChange(Digest Digest = default, long Numbe
 }
 
 /// <summary>
-/// MEMBER-QUERY: asks for a change of the members; anybody may, and no answer is longer than its query. Earlier builds
-/// ignore the extended size, which has room for any change and may name a number instead of a digest. The query also
-/// says how the answer is to be authenticated, which earlier builds ignore. A client adds a MAC for the one replica
-/// that it sends the query to: nobody else can forward that, so it proves the client's address.
+/// MEMBER-QUERY: asks for a change of the members; anybody may, and no answer is longer than its query. The extended
+/// size has room for any change, and may name a number instead of a digest. The query also says how the answer is to be
+/// authenticated. A client adds a MAC for the one replica that it sends the query to: nobody else can forward that, so
+/// it proves the client's address.
 ///
 ///      0 tag, flags, size   8 digest of the change (32; zeros: the last one)   40 proof u32   44 asker i32
 ///     48 serial u64   56 a client's MAC of all before   64 number of the change i64, or zero   72 zeros

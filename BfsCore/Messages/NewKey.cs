@@ -6,7 +6,7 @@ namespace BfsCore.Messages;
 /// NEW-KEY (§4.3.1): session keys that others are to use from now on for messages to the sender, one for each replica,
 /// wrapped so that only that replica can read its own. Signed; the counter only grows.
 ///
-///      0 tag, flags, size   8 principal u32 (replica or client), zero u32
+///      0 tag, flags, size   8 principal u32 (replica or client), generation u32
 ///     16 counter u64       24 session u64 (the counter of the principal's first NEW-KEY since it started)
 ///     32 ephemeral public key (65 bytes, uncompressed P-256 point, 7 zero bytes)
 ///    104 per replica 32 bytes: encrypted key (16) and its AES-GCM tag (16); then the signature (64)
@@ -39,12 +39,22 @@ public readonly ref struct NewKey
         newKey = default;
         if (!Is(message, MessageTag.NewKey, HeaderBytes) || message.Length != SizeFor(n)
             || U32(message, 8) > int.MaxValue
-            || U32(message, 12) != 0 || message.Slice(32 + PublicKeyBytes, 7).ContainsAnyExcept((byte)0))
+            || U32(message, 12) != ProtocolVersion.Generation
+            || message.Slice(32 + PublicKeyBytes, 7).ContainsAnyExcept((byte)0))
         {
             return false;
         }
         newKey = new NewKey(message);
         return true;
+    }
+
+    /// <summary>Reads only the first 16 bytes, which every generation must lay out alike.</summary>
+    /// <param name="principal">Unverified.</param>
+    internal static bool IsOfOtherGeneration(ReadOnlySpan<byte> message, out int principal)
+    {
+        bool isOther = message.Length >= 16 && U32(message, 12) != ProtocolVersion.Generation;
+        principal = isOther ? (int)(U32(message, 8) & int.MaxValue) : 0;
+        return isOther;
     }
 
     /// <summary>Writes the header; the caller fills wrapped keys and signature. Returns the total size.</summary>
@@ -55,6 +65,7 @@ public readonly ref struct NewKey
         buffer[..size].Clear();
         MessageHeader.Write(buffer, MessageTag.NewKey, 0, size);
         U32(buffer, 8, (uint)principal);
+        U32(buffer, 12, ProtocolVersion.Generation);
         U64(buffer, 16, counter);
         U64(buffer, 24, session);
         ephemeralPublicKey.CopyTo(buffer[32..]);

@@ -42,8 +42,9 @@ internal enum RequestFlags : ushort
 ///      0 tag, flags, size      8 replier u16, zero u16, zero u32
 ///     16 digest (32)          48 client u32, slot u16, kind u16 (<see cref="RequestKind"/>)
 ///     56 session u64          64 timestamp u64
-///     72 opSize u32, zero u32 80 operation, then n tags of 8 bytes, then, if signed, the signature of the header (64);
-///                             in BFT-PK the signature alone
+///     72 opSize u32, generation u32
+///     80 operation, then n tags of 8 bytes, then, if signed, the signature of the header (64); in BFT-PK the signature
+///        alone
 /// </summary>
 internal readonly ref struct Request
 {
@@ -85,6 +86,9 @@ internal readonly ref struct Request
     /// <summary>The client's signature of the header; only of a signed request.</summary>
     public ReadOnlySpan<byte> Signature => Message[^SignatureBytes..];
 
+    /// <summary>Its sender's <see cref="ProtocolVersion.Generation"/>. Logs hold requests of earlier ones.</summary>
+    public int Generation => (int)U32(Message, 76);
+
     internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
 
     internal static int SlotOf(ReadOnlySpan<byte> request) => U16(request, 52);
@@ -117,7 +121,7 @@ internal readonly ref struct Request
         if (operationBytes > (U16(message, 54) == (ushort)RequestKind.ReadOnly ? Limits.MaxOperationBytes
                 : BulkLimits.MaxOperationBytes)
             || message.Length != SizeFor((int)operationBytes, format) + signatureBytes
-            || U16(message, 10) != 0 || U32(message, 12) != 0 || U32(message, 76) != 0
+            || U16(message, 10) != 0 || U32(message, 12) != 0 || U32(message, 76) > format.Generation
             || U16(message, 54) > (ushort)RequestKind.Durable || U32(message, 48) > int.MaxValue)
         {
             return false;
@@ -148,7 +152,8 @@ internal readonly ref struct Request
         U16(m, 54, (int)kind);
         U64(m, 56, session);
         U64(m, 64, timestamp);
-        U64(m, 72, (uint)operation.Length);
+        U32(m, 72, (uint)operation.Length);
+        U32(m, 76, (uint)format.Generation);
         operation.CopyTo(m[HeaderBytes..]);
         if (withDigest)
         {

@@ -73,7 +73,7 @@ internal readonly ref struct ReplyStable
     /// <summary>The sender may have forgotten its votes too, and is non-voting as well.</summary>
     public bool Silent => U16(Message, 42) > 0;
 
-    /// <summary>It started without a log. Earlier builds drop such a reply, and so do not count on it.</summary>
+    /// <summary>It started without a log.</summary>
     internal bool Blank => U16(Message, 42) == 2;
     public ReadOnlySpan<byte> Header => Message[..HeaderBytes];
     public ReadOnlySpan<byte> Mac => Message[HeaderBytes..];

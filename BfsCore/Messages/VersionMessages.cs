@@ -60,3 +60,13 @@ internal static class VersionRequest
             StatementBytes(format)), format, out statement)
         && statement.Client.Value == replica.Value && statement.Signed && statement.DigestIsRight();
 }
+
+/// <summary>
+/// An operation that does nothing: "RAISEVER". Like any request, it raises the version to its sender's generation.
+/// </summary>
+internal static class RaiseRequest
+{
+    public static ReadOnlySpan<byte> Operation => "RAISEVER"u8;
+
+    public static bool Is(ReadOnlySpan<byte> operation) => operation.SequenceEqual(Operation);
+}

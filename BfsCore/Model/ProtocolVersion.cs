@@ -1,12 +1,18 @@
 namespace BfsCore;
 
 /// <summary>
-/// One version for the messages between replicas, the execution of operations and the layout of the state
-/// (docs/internals/membership.md, "Versions"). Replicas switch to a later one together, once all support it.
+/// The version of the execution of operations and of the state's layout (docs/internals/membership.md, "Versions").
+/// Replicas switch to a later one together, once all support it.
 /// </summary>
 public static class ProtocolVersion
 {
-    /// <summary>The latest version that this build supports; it supports all earlier ones too.</summary>
+    /// <summary>
+    /// Only builds of the same generation talk to each other. A generation is named after the protocol version that it
+    /// began with, which all its builds support. Releases before 1.3.0 send zero in its place.
+    /// </summary>
+    internal const int Generation = 10;
+
+    /// <summary>The latest version that this build supports. It replays the logs of all earlier ones.</summary>
     public static int Latest => 10;
 }
 

@@ -115,7 +115,7 @@ internal sealed class NoRepServer : IServerEngine
     /// </summary>
     private void UseLatestVersion()
     {
-        if (_replies.Version < ProtocolVersion.Latest)
+        if (_replies.RecordedVersion < ProtocolVersion.Latest)
         {
             if (_log is not null)
             {
@@ -147,6 +147,11 @@ internal sealed class NoRepServer : IServerEngine
             || request.OperationBytes > _service.MaxOperationBytes)
         {
             Counters.Count(DropReason.Malformed);
+            return;
+        }
+        if (request.Generation != _config.Generation)
+        {
+            Counters.Count(DropReason.OtherGeneration);
             return;
         }
         int client = _config.ClientIndex(request.Client);

@@ -5,14 +5,6 @@ internal static class Release
 {
     private const int BuildMillis = 20 * 60_000;
 
-    /// <summary>The dotnet command with the runtime that the releases were made for.</summary>
-    public static string Dotnet()
-    {
-        using var shell = new ClusterFixture();
-        return shell.RunWithin(BuildMillis, "bash", "-c", """. "$0/scripts/common.sh"; release_dotnet""",
-            Repository.Root).Succeeded().Output;
-    }
-
     /// <summary>The bfs.dll of a commit. The test is skipped if the history lacks it.</summary>
     public static string ProgramOf(string commit)
     {
@@ -34,6 +26,6 @@ internal static class Release
             fi
             printf %s "$cached"
             """, Repository.Root, found.Output.Trim(), shell.PathOf("")).Succeeded().Output;
-        return Path.Combine(directory, "BfsClient/bin/Release/net10.0/bfs.dll");
+        return Path.Combine(directory, "BfsClient/bin/Release/net11.0/bfs.dll");
     }
 }

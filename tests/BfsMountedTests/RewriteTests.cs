@@ -26,8 +26,6 @@ public sealed class RewriteTests : ClusterTest
         Assert.Contains("is not on a drive", Cluster.Bfs("rewrite", Cluster.Home).Error);
         Bfs("snapshot", "create", "pages");
 
-        // The guard passes once the replicas have the beacons of both mounts.
-        ClusterFixture.WaitFor(() => Cluster.Bfs("cluster", "set", "data", "copies", "--dry-run").ExitCode == 0);
         Assert.Contains("data is copies from now on; it was pages\nthis holds for new writes",
             Bfs("cluster", "set", "data", "copies"));
         Assert.Contains("is in a snapshot", Cluster.Bfs("rewrite", $"{drive}/.snapshots/pages").Error);

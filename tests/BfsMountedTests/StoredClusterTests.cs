@@ -1,4 +1,5 @@
 using System.Text.Json;
+using BfsCore;
 
 namespace BfsTests.Mounted;
 
@@ -10,6 +11,8 @@ namespace BfsTests.Mounted;
 [Collection("Restarting")]
 public sealed class StoredClusterTests : ClusterTest
 {
+    private static Guid ThisBoot => Guid.Parse(File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim());
+
     [Theory]
     [InlineData("format2-clean.tar.gz")]
     [InlineData("format2-killed.tar.gz")]
@@ -32,6 +35,29 @@ public sealed class StoredClusterTests : ClusterTest
     [InlineData("8c01875-killed.tar.xz", false)]
     [InlineData("e3d3de78-killed.tar.xz", true)]
     public void A_drive_that_a_release_made_opens_whole(string stored, bool rebooted) => OpenWhole(stored, rebooted);
+
+    /// <summary>Replica 0 is gone for good, and no client is needed to raise the version.</summary>
+    [Theory]
+    [InlineData("b27a0fb-killed.tar.xz")]
+    [InlineData("8c01875-clean.tar.xz")]
+    [InlineData("e3d3de78-killed.tar.xz")]
+    [InlineData("1fe59353-crashes.tar.xz")]
+    [Trait("Category", "Long")]
+    public void A_release_is_upgraded_with_one_machine_lost(string stored)
+    {
+        Unpack(stored);
+        int[] left = [.. Enumerable.Range(1, Cluster.Config.N - 1)];
+        SetBoot(left, ThisBoot);
+        Directory.Delete(Cluster.Files.Replica(new ReplicaId(0)), recursive: true);
+
+        Cluster.StartReplicas(left);
+
+        ClusterFixture.WaitFor(() =>
+            Cluster.Status().GetProperty("version").ToString() == $"{ProtocolVersion.Generation}");
+        string drive = Cluster.Mount();
+        AssertWhole(drive);
+        Cluster.Work(drive, "echo new > new; sync new");
+    }
 
     /// <summary>Each feature is in the image and in the log, and a restore of "many" is under way.</summary>
     [Fact]
@@ -233,8 +259,7 @@ public sealed class StoredClusterTests : ClusterTest
     private string Open(string stored, bool rebooted, params string[] mountOptions)
     {
         Unpack(stored);
-        Guid thisBoot = Guid.Parse(File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim());
-        SetBoot([.. Cluster.Config.Replicas.Select(replica => replica.Id.Value)], rebooted ? Guid.NewGuid() : thisBoot);
+        SetBoot([.. Cluster.Config.Replicas.Select(replica => replica.Id.Value)], rebooted ? Guid.NewGuid() : ThisBoot);
         Bfs("cluster", "start");
         return Cluster.Mount("drive", mountOptions);
     }

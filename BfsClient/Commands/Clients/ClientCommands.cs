@@ -99,13 +99,6 @@ internal static class ClientCommands
         {
             throw UsageError.Of($"there is no client {id.Value}, or it has been revoked: see bfs client list");
         }
-        // A command has no result, and replicas of earlier versions accept it without any effect.
-        if (StatusSample.TakeWithoutProbe(directory, members, null, TimeSpan.Zero).Version
-            is not >= EvictCommand.FirstVersion)
-        {
-            throw new CommandException($"evicting needs protocol version {EvictCommand.FirstVersion}, and too few "
-                + "replicas report that: see bfs status, and upgrade all of them");
-        }
         changes.Report(changes.Make(ChangeOf.Command(new EvictCommand(id).Encode())));
     }
 

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
-using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
@@ -31,13 +30,6 @@ internal static class SealingCommand
     private static void Seal(ClusterDirectory directory, bool isSealed, Caution caution)
     {
         var changes = new MemberChanges(directory, caution);
-        // A command has no result, and replicas of earlier versions accept it without any effect.
-        if (StatusSample.TakeWithoutProbe(directory, changes.Members, null, TimeSpan.Zero).Version
-            is not >= SealCommand.FirstVersion)
-        {
-            throw new CommandException($"sealing needs protocol version {SealCommand.FirstVersion}, and too few "
-                + "replicas report that: see bfs status, and upgrade all of them");
-        }
         if (changes.Make(ChangeOf.Command(new SealCommand(isSealed).Encode())) is not null)
         {
             Output.Say(!isSealed ? "the drive is writable again"

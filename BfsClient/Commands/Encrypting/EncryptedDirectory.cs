@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Rewriting;
 using BfsClient.Mount.Fuse;
@@ -15,10 +14,6 @@ internal sealed class EncryptedDirectory : IDisposable
 {
     public const string ImpostorText = "has taken the place of an encrypted directory, or has lost a key. If that is "
         + "intended, run \"bfs encryption accept\" with the path in the mount's log";
-
-    /// <summary>A new drive's replicas take a second to agree on a protocol version that has encryption.</summary>
-    private static readonly TimeSpan s_agreeTime = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(50);
 
     private readonly EncryptionControl _control;
     private readonly string _typed;
@@ -46,8 +41,7 @@ internal sealed class EncryptedDirectory : IDisposable
 
     public static CommandException Refusal(string path, Errno error) => new(error switch
     {
-        Errno.ENOTTY => $"{path} is not on a drive of BFS, or an earlier release has mounted it",
-        Errno.EPROTO => "not all replicas know encryption yet: \"bfs status\" says which builds they are",
+        Errno.ENOTTY => $"{path} is not on a drive of BFS",
         Errno.ENOTEMPTY => $"{path} is not empty, or has \"user.\" attributes. Encrypt a new directory, and move the "
             + "files into it",
         Errno.EPERM => $"only root and the owner of {path} change its encryption, and not while chattr protects it",
@@ -87,17 +81,7 @@ internal sealed class EncryptedDirectory : IDisposable
     /// <inheritdoc cref="Grantees.MembersAt"/>
     public ClusterConfig Members(ClusterDirectory cluster) => Grantees.MembersAt(_typed, cluster);
 
-    public Outcome<byte[]> TryCall(uint command, ReadOnlySpan<byte> arguments)
-    {
-        long begun = Stopwatch.GetTimestamp();
-        Outcome<byte[]> result = _control.Call(command, arguments);
-        while (result.Error == Errno.EPROTO && Stopwatch.GetElapsedTime(begun) < s_agreeTime)
-        {
-            Thread.Sleep(s_pause);
-            result = _control.Call(command, arguments);
-        }
-        return result;
-    }
+    public Outcome<byte[]> TryCall(uint command, ReadOnlySpan<byte> arguments) => _control.Call(command, arguments);
 
     /// <exception cref="CommandException">The message says why it has failed.</exception>
     public void Call(uint command, ReadOnlySpan<byte> arguments)

@@ -19,7 +19,7 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         bool isReplica = change.Principal < Limits.FirstClientId;
         List<string> risks = [.. change.Kind switch
         {
-            ChangeKind.Settings => SettingRisks.Of(directory, members, change.Settings),
+            ChangeKind.Settings => SettingRisks.Of(members, change.Settings),
             ChangeKind.Command when EvictCommand.Read(change.Command.Span) is not null => [],
             ChangeKind.Command when SealCommand.Read(change.Command.Span) is { } seal =>
                 seal.IsSealed ? OfSealing(members) : [],

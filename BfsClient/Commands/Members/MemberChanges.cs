@@ -1,11 +1,9 @@
 using BfsClient.Commands.Operators;
-using BfsClient.Commands.Settings;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Replication;
 
 namespace BfsClient.Commands.Members;
 
@@ -247,13 +245,10 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         }
     }
 
-    /// <summary>Mounts of earlier releases could not follow the chain past a movable change.</summary>
-    private bool CanMove(Step[] steps) =>
+    /// <summary>Whether the changes are small enough to be made movable.</summary>
+    private static bool CanMove(Step[] steps) =>
         steps.All(step => ChangeEncoding.SizeOf(step.Change with { ValidUntilNanos = 1 },
-            step.Change.SignersIn(step.Before).Needed) <= MemberChange.MaxExtendedBytes)
-        && StatusSample.TakeWithoutProbe(directory, Members, null, TimeSpan.Zero).Version
-            >= ProtocolFeatures.ReusedPlaces
-        && !EarlierMounts.Risks(directory, Members, EarlierMounts.LoseMembers).Any();
+            step.Change.SignersIn(step.Before).Needed) <= MemberChange.MaxExtendedBytes);
 
     /// <param name="validUntilNanos">Of movable changes; 0 for those that keep their numbers.</param>
     private Step[] Propose(MemberChange draft, long validUntilNanos)
@@ -301,12 +296,6 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
             Output.Say($"  {risk.Remainder}");
         }
         caution.Accept(risks.SelectMany(risk => risk.All));
-        if (steps[0].Change is { IsOfAdministrators: true, HasLaterTerms: true })
-        {
-            // No refusal: a mount of this release is unknown too, for some seconds after the replicas have restarted.
-            EarlierMounts.Risks(directory, Members, EarlierMounts.LoseMembers).ToList()
-                .ForEach(risk => Output.Warn($"warning: {risk}"));
-        }
         if (caution.DryRun)
         {
             int missing = steps.Max(step => keys.MissingAfter(step.Before, step.Change));

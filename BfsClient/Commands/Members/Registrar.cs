@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Replication;
 
 namespace BfsClient.Commands.Members;
 
@@ -56,23 +55,7 @@ internal sealed class Registrar(ClusterDirectory directory)
         }
     }
 
-    private static ClusterConfig? Submit(ClusterConfig members, RegistrationRequest request)
-    {
-        try
-        {
-            return Busy.While("waiting until the replicas agree", () =>
-            {
-                if (members.Registry.IsEmpty)
-                {
-                    MembershipClient.RequireVersionAsync(members, [.. members.Replicas.Select(replica => replica.Id)],
-                        ProtocolFeatures.ReusedPlaces).GetAwaiter().GetResult();
-                }
-                return RegistryClient.SubmitAsync(members, request, s_attempt).GetAwaiter().GetResult();
-            });
-        }
-        catch (MembershipException e)
-        {
-            throw new CommandException(e.Message, e);
-        }
-    }
+    private static ClusterConfig? Submit(ClusterConfig members, RegistrationRequest request) =>
+        Busy.While("waiting until the replicas agree",
+            () => RegistryClient.SubmitAsync(members, request, s_attempt).GetAwaiter().GetResult());
 }

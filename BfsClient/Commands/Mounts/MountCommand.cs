@@ -19,7 +19,6 @@ internal static class MountCommand
 
     private static readonly TimeSpan UsableTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan MonitorTimeout = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan VersionTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     public static Command Create()
@@ -186,12 +185,6 @@ internal static class MountCommand
             config = CurrentMembers.Fetch(plan.Directory, config);
         }
         PendingKeys.Settle(plan.Directory, config);
-        if (answering == config.N && config.CanRecover && IsAboutToChangeVersion(config))
-        {
-            // A faulty replica can prevent the upgrade, and the drive works anyway.
-            Busy.Until("waiting for the replicas to agree on their version", () => !IsAboutToChangeVersion(config),
-                VersionTimeout, PollInterval / 10);
-        }
     }
 
     /// <param name="config">Updated if too few replicas answer, since they may have been replaced.</param>
@@ -207,15 +200,5 @@ internal static class MountCommand
             config = CurrentMembers.Fetch(directory, known);
         }
         return MemberChain.Changed(known, config).Any() ? Count(config) : answering;
-    }
-
-    /// <summary>
-    /// True for a cluster that has just started for the first time, whose drive would briefly refuse ACLs, say.
-    /// </summary>
-    private static bool IsAboutToChangeVersion(ClusterConfig config)
-    {
-        BuildReport?[] builds = MonitorClient.AskBuildsAsync(config, StatusSample.Interval).GetAwaiter().GetResult();
-        int spoken = builds.Min(b => b?.Speaks ?? 0);
-        return builds.Count(b => b?.InForce < spoken) >= config.WeakQuorum;
     }
 }

@@ -113,12 +113,11 @@ internal sealed unsafe class MountedQuotas : IDisposable
 
     private CommandException Refused(Errno error) => new(error switch
     {
-        Errno.ENOTTY => $"{_path} is not on a drive of BFS, or an earlier build has mounted it",
-        Errno.EOPNOTSUPP => "not all replicas know limits yet: \"bfs status\" says which builds they are",
+        Errno.ENOTTY => $"{_path} is not on a drive of BFS",
         Errno.EPERM or Errno.EACCES => "only root sets limits, on a mount whose root may act as root",
         Errno.EBUSY => $"{_path} is in a limited directory, or has one below it: limits of directories do not nest. "
             + "Or a restore is running, during which no directory gains or loses a limit (bfs snapshot list)",
-        Errno.EROFS => $"{_path} is in a snapshot, which has no limits: name a directory of the live drive",
+        Errno.EROFS => $"{_path} is in a snapshot, which has no limits, or the drive is sealed",
         Errno.ENODATA => "there is no such limit",
         _ => $"{_path}: {Native.ErrorText((int)error)}",
     });

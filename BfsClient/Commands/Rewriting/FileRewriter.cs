@@ -13,9 +13,6 @@ internal sealed unsafe class FileRewriter
     /// <summary>How often a window is tried if the file changes, or the chunk cannot be stored.</summary>
     private const int MaxAttempts = 3;
 
-    /// <summary>A new drive's replicas take a second to agree on a protocol version that has chunks.</summary>
-    private static readonly TimeSpan s_agreeTime = TimeSpan.FromSeconds(3);
-
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
 
     /// <summary>The sizes of the files so far, holes included.</summary>
@@ -41,13 +38,7 @@ internal sealed unsafe class FileRewriter
         {
             throw Stopped(root.Path, LastError);
         }
-        long begun = Stopwatch.GetTimestamp();
         int result = Native.Control(descriptor, RewriteCalls.Begin, null);
-        while (result < 0 && LastError == Errno.EPROTO && Stopwatch.GetElapsedTime(begun) < s_agreeTime)
-        {
-            Thread.Sleep(s_pause);
-            result = Native.Control(descriptor, RewriteCalls.Begin, null);
-        }
         Errno error = LastError;
         Native.Close(descriptor);
         if (result < 0)
@@ -111,8 +102,7 @@ internal sealed unsafe class FileRewriter
 
     private static CommandException Stopped(string path, Errno error) => new(error switch
     {
-        Errno.ENOTTY => $"{path} is not on a drive of BFS, or an earlier release has mounted it",
-        Errno.EPROTO => "not all replicas know chunks yet: \"bfs status\" says which builds they are",
+        Errno.ENOTTY => $"{path} is not on a drive of BFS",
         Errno.EOPNOTSUPP => "this drive keeps new data in pages, and files cannot be rewritten into those. Choose a "
             + "layout first (bfs cluster set data copies), or move a file into pages by copying it (cp "
             + "--reflink=never)",

@@ -16,8 +16,7 @@ internal static class SettingRisks
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
 
     /// <returns>A sentence for each risk.</returns>
-    public static IEnumerable<string> Of(ClusterDirectory directory, ClusterConfig members,
-        IReadOnlyList<Setting> settings)
+    public static IEnumerable<string> Of(ClusterConfig members, IReadOnlyList<Setting> settings)
     {
         ClusterConfig after = TunableSettings.Apply(members, settings);
         if (after.MaxClockSkewMillis < members.MaxClockSkewMillis
@@ -29,12 +28,6 @@ internal static class SettingRisks
             && OfLinks(after, MonitorClient.AskLinksAsync(members, AnswerTimeout).GetAwaiter().GetResult()) is { } slow)
         {
             yield return slow;
-        }
-        bool beginsChunks = members.Data == DataLayout.Pages && after.Data != DataLayout.Pages;
-        foreach (string mount in beginsChunks
-            ? EarlierMounts.Risks(directory, members, EarlierMounts.LoseLargeFiles) : [])
-        {
-            yield return mount;
         }
     }
 

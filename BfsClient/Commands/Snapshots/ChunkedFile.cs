@@ -132,11 +132,6 @@ internal sealed class ChunkedFile(BatchedReads reads, FileHandle file)
 
     private async Task<byte[]> ReadAsync(DriveCall call) => BodyOf(await reads.ReadAsync(call));
 
-    private byte[] BodyOf(RawReply reply) => reply.Status switch
-    {
-        Errno.Ok => reply.Body,
-        Errno.EINVAL => throw new CommandException("this machine's mount is of an earlier release, and cannot read "
-            + "large files: unmount the drive, and mount it again"),
-        _ => throw new UnreadableException(file, reply.Status),
-    };
+    private byte[] BodyOf(RawReply reply) =>
+        reply.Status == Errno.Ok ? reply.Body : throw new UnreadableException(file, reply.Status);
 }

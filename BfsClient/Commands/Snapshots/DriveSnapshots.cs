@@ -12,9 +12,6 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
     private const int MinPauseMillis = 5;
     private const int MaxPauseMillis = 250;
 
-    /// <summary>A new drive's replicas take a moment to agree on a protocol version that has snapshots.</summary>
-    private static readonly TimeSpan s_agreeTime = TimeSpan.FromSeconds(5);
-
     /// <summary>Several times as long as another snapshot can be pending.</summary>
     private static readonly TimeSpan s_busyTime = TimeSpan.FromSeconds(30);
 
@@ -24,9 +21,6 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
         using var status = new StatusLine("asking the replicas");
         return List();
     }
-
-    /// <summary>The plan of the last restore; null if the replicas' version makes none, and ignores options.</summary>
-    public RestoreReport? Report() => Page(first: 0, wantsReport: true).Report;
 
     /// <summary>Lists the snapshots again and again, at first quickly.</summary>
     public IEnumerable<SnapshotList> Watch()
@@ -161,17 +155,11 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
 
     private SnapshotList Page(int first, bool wantsReport = false)
     {
-        for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(MaxPauseMillis))
+        RawReply reply = invoke(new DriveCall(FileOp.GetSnapshots, (ref writer) =>
         {
-            RawReply reply = invoke(new DriveCall(FileOp.GetSnapshots, (ref writer) =>
-            {
-                writer.U16((ushort)first);
-                writer.U8(wantsReport ? (byte)1 : (byte)0);
-            }));
-            if (reply.Status != Errno.ENOSYS || watch.Elapsed > s_agreeTime)
-            {
-                return SnapshotList.Read(SnapshotErrors.RequireOk(reply).Reader);
-            }
-        }
+            writer.U16((ushort)first);
+            writer.U8(wantsReport ? (byte)1 : (byte)0);
+        }));
+        return SnapshotList.Read(SnapshotErrors.RequireOk(reply).Reader);
     }
 }

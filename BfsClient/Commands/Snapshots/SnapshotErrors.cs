@@ -55,7 +55,6 @@ internal static class SnapshotErrors
 
     public static CommandException Of(Errno error) => Failure(error, error switch
     {
-        Errno.ENOSYS => "not all replicas know snapshots yet: \"bfs status\" says which builds they are",
         Errno.EPERM => "only root and the owner of the drive's root take and restore snapshots, on a client that may "
             + "act as root (bfs client list)",
         Errno.EACCES => "the replicas refuse this client or this user: see \"bfs client list\" on the administrator's "

@@ -80,10 +80,6 @@ internal static class SnapshotRestoreCommand
                 + "restore. Use a client that is not confined, and give PATH from the drive's root");
         }
         string path = typed is null ? "" : Place(drive, list, source, typed, caution);
-        if (snapshots.Report() is null)
-        {
-            CheckWithoutPlan(drive, source, path, caution);
-        }
         SnapshotText.WarnIfIncomplete(source);
         if (path.Length == 0 && asks && !caution.DryRun)
         {
@@ -183,37 +179,6 @@ internal static class SnapshotRestoreCommand
         Output.Say($"restored {RestoreText.Subject(path)} from {source.Name}: {SnapshotText.Progress(list.Restore)}"
             + (list.Report is { } report ? $"; {RestoreText.Changes(report.Plan)}" : "")
             + $"\nto undo this: {RestoreText.Undo(list, path)}");
-    }
-
-    /// <summary>Replicas before version 9 make no plan, and copy even what was only moved.</summary>
-    private static void CheckWithoutPlan(DriveConnection drive, SnapshotInfo source, string path, Caution caution)
-    {
-        if (caution.DryRun)
-        {
-            throw new CommandException("--dry-run needs protocol version 9: \"bfs status\" says which builds the "
-                + "replicas are. Until then, see \"bfs snapshot diff\"");
-        }
-        if (caution.Force)
-        {
-            return;
-        }
-        RawReply reply = drive.Invoke(DriveCall.On(FileOp.Statfs, FileHandle.Root));
-        long available = AvailableBytes(SnapshotErrors.RequireOk(reply).Reader);
-        var diff = new TreeDiff(drive.Invoke);
-        diff.Run(source.Root, FileHandle.Root, path);
-        if (diff.Differences.Sum(difference => difference.OldBytes) is var needed && needed > available)
-        {
-            caution.Accept([$"the restore needs up to {ByteSize.Text(needed)}, and {ByteSize.Text(available)} are "
-                + $"free. {SnapshotErrors.MakeSpaceFor(source.Name)} ({Errno.ENOSPC})"]);
-        }
-    }
-
-    private static long AvailableBytes(WireReader statfs)
-    {
-        uint blockBytes = statfs.U32();
-        // The longest name, and the total and free blocks.
-        _ = statfs.Bytes(sizeof(uint) + (2 * sizeof(ulong)));
-        return statfs.I64() * blockBytes;
     }
 
     private static void Cancel(DriveSnapshots snapshots, bool json)

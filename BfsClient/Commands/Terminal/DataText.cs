@@ -21,11 +21,6 @@ internal static class DataText
         yield return after.Data == DataLayout.Pages
             ? "this holds for new writes; existing files keep their chunks until they are written again"
             : "this holds for new writes; to convert existing files, run: bfs rewrite DIR";
-        if (before.Data == DataLayout.Pages)
-        {
-            yield return "mounts of releases before 1.2.0 cannot read the new large files; upgrade also those that "
-                + "are idle or offline now";
-        }
         if (Caveat(after) is { } caveat)
         {
             yield return caveat;

@@ -84,15 +84,13 @@ internal sealed class IoctlRequests(FileOperations files, RequestTable requests,
     private async ValueTask BeginRewriteAsync(FuseRequest request)
     {
         Outcome<int> layout = await files.BeginRewriteAsync(request.Node);
-        // The kernel would take ENOSYS to mean that the mount supports no ioctl at all.
-        Reply(request, layout.Error == Errno.ENOSYS ? Errno.EPROTO : layout.Error, layout.Value, default);
+        Reply(request, layout.Error, layout.Value, default);
     }
 
     private async ValueTask EncryptionCallAsync(FuseRequest request, uint command, byte[] arguments)
     {
         Outcome<byte[]> result = await EncryptionRequests.ExecuteAsync(files, request, command, arguments);
-        Reply(request, result.Error == Errno.ENOSYS ? Errno.EPROTO : result.Error, result.Value?.Length
-            ?? 0, result.Value);
+        Reply(request, result.Error, result.Value?.Length ?? 0, result.Value);
     }
 
     private async ValueTask RewriteAsync(FuseRequest request, ValueTask<Outcome<RewriteStep>> pending)
@@ -135,8 +133,7 @@ internal sealed class IoctlRequests(FileOperations files, RequestTable requests,
 
     /// <summary>The ioctl returns the length of its output.</summary>
     private void ReplyQuotaCall(FuseRequest request, Errno error, ReadOnlySpan<byte> got) =>
-        // The kernel would take ENOSYS to mean that the mount supports no ioctl at all.
-        Reply(request, error is Errno.ENOSYS or Errno.EROFS ? Errno.EOPNOTSUPP : error, got.Length, got);
+        Reply(request, error, got.Length, got);
 
     private void Reply(FuseRequest request, Errno error, int result, ReadOnlySpan<byte> got)
     {

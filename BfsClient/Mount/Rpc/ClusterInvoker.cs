@@ -69,8 +69,6 @@ internal sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHand
     /// <summary>Null in a cluster that never has chunks.</summary>
     internal ChunkClient? Chunks { get; }
 
-    internal bool HasVersion8 => _client.HasVersion8;
-
     internal ClientId Id => _client.Id;
 
     internal bool CarriesBulk => _client.CarriesBulk;

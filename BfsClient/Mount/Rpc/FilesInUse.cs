@@ -8,9 +8,8 @@ namespace BfsClient.Mount.Rpc;
 /// </summary>
 /// <param name="Open">A live view of this mount's open files.</param>
 /// <param name="Expected">The file that the name is believed to lead to, or zero. The replicas free no other regular
-/// file, so other files may be opened while the operation is in flight. Null if the replicas may not know this
-/// rule.</param>
-internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle? Expected)
+/// file, so other files may be opened while the operation is in flight.</param>
+internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle Expected)
 {
     /// <summary>In place of the list: retain any file.</summary>
     private const ushort Any = 0xFFFF;
@@ -29,13 +28,10 @@ internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle? 
         {
             writer.Handle(FileHandle.Unpack(file));
         }
-        if (Expected is { } expected)
-        {
-            writer.Handle(expected);
-        }
+        writer.Handle(Expected);
     }
 
-    public bool MayFree(FileHandle file) => Expected is null || Expected == file;
+    public bool MayFree(FileHandle file) => Expected == file;
 
     /// <summary>
     /// Whether a file for which <see cref="MayFree"/> is true becomes an orphan if it loses its last name.

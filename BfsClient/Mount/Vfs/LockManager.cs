@@ -134,7 +134,7 @@ internal sealed class LockManager(OrderedRpc rpc, DataCache data, LockLeases lea
             // Process numbers mean nothing on other machines.
             found.Add(new FileLock((LockKind)locks.U8(), locks.U8() != 0, Owner: 0, locks.U64(), locks.U64()));
         }
-        return result.Status is Errno.Ok or Errno.ENOSYS ? found : result.Status;
+        return result.Status == Errno.Ok ? found : result.Status;
     }
 
     /// <inheritdoc cref="FileOperations.FindLockAsync"/>

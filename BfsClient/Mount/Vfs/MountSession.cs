@@ -168,8 +168,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             await directories.LookUpAsync(self, SnapshotWire.Directory, Encoding.UTF8.GetBytes(name), call: null);
         if (found.Failed)
         {
-            // Replicas of earlier versions do not know the handle.
-            return found.Error == Errno.ESTALE ? Errno.ENOENT : found.Error;
+            return found.Error;
         }
         Mounted = new MountRoot(found.Value.Handle);
         // A power failure must not undo the snapshot in the middle of a backup.

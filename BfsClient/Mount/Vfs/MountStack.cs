@@ -97,9 +97,9 @@ internal sealed class MountStack
             DirectoryReader, _open, listings, Losses.Unreported);
         OpenOperations opens = new(options, cache, mutator, leases, _writes, InodeReader, _open, files, removals,
             heartbeat, listings, attributes);
-        SeekOperations seeks = new(ordered, _writes, attributes, nowMicros);
+        SeekOperations seeks = new(ordered, _writes, attributes);
         XattrOperations xattrs = new(ordered, cache, mutator, leases, _writes, _open, attributes);
-        NameOperations names = new(options, cache, mutator, _open, removals, attributes);
+        NameOperations names = new(cache, mutator, _open, removals, attributes);
         DataOperations contents = new(options, cache, Updater, _writes, leases, reader);
         RangeOperations ranges = new(_writes, _open, attributes, seeks);
 

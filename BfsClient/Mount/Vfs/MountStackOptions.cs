@@ -46,9 +46,6 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>The median round-trip time to the replicas; 0 if unknown.</summary>
     public Func<long> RoundTripMicros { get; init; } = () => 0;
 
-    /// <summary>Whether the replicas are known to use protocol version 8 or a later one.</summary>
-    public Func<bool> HasVersion8 { get; init; } = () => false;
-
     /// <summary>Whether the replicas and the network take bulk requests now.</summary>
     public Func<bool> CarriesBulk { get; init; } = () => false;
 

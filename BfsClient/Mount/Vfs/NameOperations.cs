@@ -6,8 +6,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>Creates, links, removes and renames directory entries.</summary>
-internal sealed class NameOperations(MountStackOptions options, ClientCache cache, Mutator mutator, OpenInodeTable open,
-    PendingRemovals removals, AttributeOperations attributes)
+internal sealed class NameOperations(ClientCache cache, Mutator mutator, OpenInodeTable open, PendingRemovals removals,
+    AttributeOperations attributes)
 {
     public async ValueTask<Outcome<FileAttributes>> CreateAsync(CreateMutation create, CallToken? call)
     {
@@ -48,14 +48,8 @@ internal sealed class NameOperations(MountStackOptions options, ClientCache cach
     /// The files that a removal must retain, and the file that the name is expected to lead to. A wrong expectation
     /// costs one more operation, which releases the orphan.
     /// </summary>
-    private FilesInUse Spare(FileHandle parent, ReadOnlySpan<byte> name, FileHandle seen)
-    {
-        if (!options.HasVersion8())
-        {
-            return new(open.Handles, Expected: null);
-        }
-        return new(open.Handles, cache.Inodes.TryFindName(parent, name, out FileHandle cached) ? cached : seen);
-    }
+    private FilesInUse Spare(FileHandle parent, ReadOnlySpan<byte> name, FileHandle seen) =>
+        new(open.Handles, cache.Inodes.TryFindName(parent, name, out FileHandle cached) ? cached : seen);
 
     /// <summary>
     /// Runs a mutation that may remove an inode's last name. Such an inode is an orphan while it is open here.

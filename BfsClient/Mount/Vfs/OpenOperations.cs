@@ -65,7 +65,7 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
         Errno status = await mutator.MutateAsync(create, caller.Call);
         if (status != Errno.Ok)
         {
-            return status == Errno.ENOSYS ? Errno.EOPNOTSUPP : status;
+            return status;
         }
         OpenFile open = files.Add(create.Credentials, create.Result.Created.Handle, mode);
         // Heartbeats may have stopped while the replicas took long.

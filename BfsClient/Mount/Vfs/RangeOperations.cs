@@ -50,8 +50,8 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
             if (part.Failed && copied == 0)
             {
                 // A Clone overestimates the space that it needs, so reading and writing may still fit.
-                return part.Error is Errno.ENOSYS or Errno.EREMOTE
-                    || (clones && part.Error is Errno.ENOSPC or Errno.EDQUOT) ? Errno.EOPNOTSUPP : part.Error;
+                return part.Error == Errno.EREMOTE || (clones && part.Error is Errno.ENOSPC or Errno.EDQUOT)
+                    ? Errno.EOPNOTSUPP : part.Error;
             }
             if (part.Failed || part.Value == 0)
             {

@@ -5,15 +5,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Vfs;
 
 /// <summary>SEEK_DATA and SEEK_HOLE.</summary>
-/// <param name="nowMicros">A monotonic clock.</param>
-internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, AttributeOperations attributes,
-    Func<long> nowMicros)
+internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, AttributeOperations attributes)
 {
-    /// <summary>Replicas that do not support the operation yet are retried after this time.</summary>
-    private const long RetryMicros = 10_000_000;
-
-    private long _notBeforeMicros = long.MinValue;
-
     /// <summary>
     /// Reports no holes while another program may have the file mapped for writing, because the kernel does not tell us
     /// which pages are dirty.
@@ -25,10 +18,6 @@ internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, Attribu
     public async ValueTask<Outcome<ulong>> SeekAtReplicasAsync(OpenFile file, ulong offset, SeekTarget target,
         CallToken? call)
     {
-        if (nowMicros() < _notBeforeMicros)
-        {
-            return await SeekWithoutHolesAsync(file, offset, target);
-        }
         await writes.FlushAsync(file.Inode);
         while (true)
         {
@@ -45,11 +34,6 @@ internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, Attribu
             }
             bool isFound = reader.U8() != 0;
             bool isWellFormed = reader.Ok;
-            if (result.Status == Errno.ENOSYS)
-            {
-                _notBeforeMicros = nowMicros() + RetryMicros;
-                return await SeekWithoutHolesAsync(file, offset, target);
-            }
             if (result.Status != Errno.Ok || !isWellFormed)
             {
                 return result.Status != Errno.Ok ? result.Status : Errno.EIO;

@@ -64,8 +64,7 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
         InvokeResult result = await rpc.InvokeAsync(operation, readOnly: true, body, call);
         if (result.Status != Errno.Ok)
         {
-            // Before version 10, only an unordered attempt has a result.
-            return result.Status == Errno.ENOSYS ? Errno.EAGAIN : result.Status;
+            return result.Status;
         }
         WireReader reader = new(body.AsSpan(0, result.BodyBytes));
         if (Keyring.Parse(reader.Name()) is not { } keyring)
@@ -105,12 +104,8 @@ internal sealed class WriteKeys(MountStackOptions options, RpcClient rpc, Validi
             return Errno.EROFS;
         }
         byte[] arguments = keyring.ToArguments(root, mark, signer);
-        Errno status = await SendAsync(arguments);
-        // A faulty replica can hold the cluster at version 9, which takes no signature. Keys must change all the same.
-        return status == Errno.EINVAL ? await SendAsync(arguments[..^KeyringLayout.SignatureBytes]) : status;
-
-        ValueTask<Errno> SendAsync(byte[] bytes) => mutator.MutateAsync(
-            new OpaqueMutation(FileOp.SetKeyring, cred, root, bytes) { Delivery = Delivery.Durable }, call);
+        return await mutator.MutateAsync(
+            new OpaqueMutation(FileOp.SetKeyring, cred, root, arguments) { Delivery = Delivery.Durable }, call);
     }
 
     /// <summary>

@@ -60,8 +60,7 @@ internal sealed class XattrOperations(OrderedRpc rpc, ClientCache cache, Mutator
             await writes.FlushAsync(inode);
         }
         OpaqueMutation mutation = new(FileOp.Protect, cred, file, BitConverter.GetBytes((uint)protection));
-        Outcome<FileAttributes> changed = await attributes.MutateAsync(mutation, call);
-        return changed.Error == Errno.ENOSYS ? Errno.EOPNOTSUPP : changed;
+        return await attributes.MutateAsync(mutation, call);
     }
 
     /// <summary>The flag that a file has if it has this attribute.</summary>

@@ -128,9 +128,6 @@ internal sealed class Delegation
 
     public DelegationExtent Extent { get; }
 
-    /// <summary>The replicas accepted fencing tokens at the last grant.</summary>
-    public bool HasFencing { get; private set; }
-
     /// <summary>Mutations of the covered inodes may be acknowledged before the replicas have them.</summary>
     public bool IsHeld => _state == State.Held && _queue.IsOpen && _queue.BlocksAvailable > SpareBlocks
         && _lease.Holds(Part, _stamp) && !Extent.HasRecall;
@@ -323,8 +320,9 @@ internal sealed class Delegation
             }
         }
         long stamp = _lease.TakeStamp();
+        // The count is missing only while the replicas refuse this client.
         InvokeResult result = _queue.HasCount ? await _invoker.InvokeAsync(operation, readOnly: false, _body)
-            : new InvokeResult(Errno.ENOSYS, 0);
+            : new InvokeResult(Errno.EACCES, 0);
         if (result.Status == Errno.Ok)
         {
             AdjustBackoff(result.IsLeased);
@@ -371,7 +369,6 @@ internal sealed class Delegation
     {
         Clock.Set(grant);
         _queue.NoteAvailable(grant.Blocks);
-        HasFencing = grant.HasFencing;
         if (_state == State.None)
         {
             (_state, _stamp) = (State.Held, stamp);

@@ -16,15 +16,12 @@ internal sealed record DelegationGrant(long TimeNanos, ulong Blocks, ulong Flags
 
     public bool HasQuotas => (Flags & FileLimits.HasQuotas) != 0;
 
-    public bool HasFencing => (Flags & FileLimits.HasFencing) != 0;
-
-    /// <summary>Encodes the Delegate. Replicas before version 8 ignore what follows its flags.</summary>
+    /// <summary>Encodes the Delegate.</summary>
     /// <param name="reserve">How many inodes to reserve.</param>
     public static byte[] Request(in Credentials self, int reserve, DelegationRequest request, List<FileHandle> listed)
     {
-        const byte knowsQuotas = 1, knowsShift = 1, knowsClientLimits = 1, knowsFencing = 1;
-        byte[] head = [.. self.Encode(FileOp.Delegate), (byte)reserve, 0, knowsQuotas, knowsShift, knowsClientLimits,
-            knowsFencing, (byte)request];
+        // The four flags are always set. Only the requests in earlier releases' logs lack some.
+        byte[] head = [.. self.Encode(FileOp.Delegate), (byte)reserve, 0, 1, 1, 1, 1, (byte)request];
         byte[] operation = new byte[head.Length + sizeof(ushort) + (listed.Count * FileHandle.SizeBytes)];
         WireWriter writer = new(operation);
         writer.Bytes(head);

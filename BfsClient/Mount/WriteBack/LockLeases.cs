@@ -22,9 +22,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     private uint _serial;
     private long _returns;
 
-    // Whether the replicas accept fencing tokens, according to the last grant of locks or of the delegation.
-    private bool _replicasFence;
-
     /// <summary>Posts each file whose locks were lost to another mount.</summary>
     public EventQueue<OpenInode> Losses { get; } = new();
 
@@ -137,7 +134,6 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             LockReply reply = await TransmitAsync(inode, locked.Sent, new LockFence(locked.Serial, 0), isNew: false);
             if (reply.Status == Errno.EAGAIN && !locked.IsUnsent)
             {
-                // Replicas that do not fence would accept the locks again once the other holder has unlocked.
                 NoteLoss(inode);
             }
             return reply.Status == Errno.Ok && !locked.IsUnsent;
@@ -177,18 +173,14 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         LockedFile locked = inode.Locked!;
         for (int losses = locked.Losses; !locked.IsLost && locked.Losses == losses;)
         {
-            mutation.Fence = _replicasFence ? locked.WriteFence : default;
+            mutation.Fence = locked.WriteFence;
             Errno status = await mutator.MutateAsync(mutation, call);
-            if (status == Errno.ENOSYS && mutation.Fence != default)
-            {
-                _replicasFence = false;
-            }
-            else if (status != Errno.ELOCKLOST)
+            if (status != Errno.ELOCKLOST)
             {
                 return status;
             }
             // The token may merely be stale: an unlock has overtaken the mutation.
-            else if (await ResendAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
+            if (await ResendAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
             {
                 break;
             }
@@ -197,10 +189,9 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         return Errno.EIO;
     }
 
-    private Errno SetLocally(OpenInode inode, ProgramLocks next)
+    private static Errno SetLocally(OpenInode inode, ProgramLocks next)
     {
         LockedFile locked = inode.Locked!;
-        _replicasFence |= delegation is { HasFencing: true };
         if (inode.NeedsWriteBack && locked.DirtyPagesCtimeNanos == 0)
         {
             locked.DirtyPagesCtimeNanos = locked.CtimeNanos;
@@ -285,8 +276,8 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         {
             if (locked.IsLost && locks.Held.Count > 0)
             {
-                // A renewal has found the loss meanwhile. Replicas that do not fence would grant the locks again.
-                return new LockReply(Errno.ELOCKLOST, HaveOthers: true, CtimeNanos: null);
+                // A renewal has found the loss meanwhile.
+                return new LockReply(Errno.ELOCKLOST, HaveOthers: true, CtimeNanos: 0);
             }
             if (!isNew || locks.Held.Count == 0)
             {
@@ -315,24 +306,16 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         // Locking counts as work that makes the delegation worth having.
         delegation?.Use();
         LockReply reply = await rpc.SetLocksAsync(request);
-        if (reply.Status == Errno.ENOSYS)
-        {
-            // Replicas of an earlier version store no locks, which then apply to this machine only.
-            reply = new LockReply(Errno.Ok, HaveOthers: true, CtimeNanos: null);
-        }
         if (reply.Status != Errno.Ok)
         {
             return reply;
         }
-        _replicasFence = reply.CtimeNanos is not null;
         (locked.Sent, locked.SentMicros) = (locks, sentMicros);
-        locked.Serial = _replicasFence && locks.Held.Count > 0 ? serial : 0;
+        locked.Serial = locks.Held.Count > 0 ? serial : 0;
         // A renewal says nothing about unsent locks, which depend on the earlier change time.
         if (isNew || !locked.IsUnsent)
         {
-            // Replicas that do not fence have not recorded the lock. If we kept the old time, they would later mistake
-            // earlier changes for a sign that the lock was lost.
-            locked.CtimeNanos = reply.CtimeNanos ?? 0;
+            locked.CtimeNanos = reply.CtimeNanos;
         }
         return reply;
     }

@@ -168,7 +168,7 @@ internal sealed class MutationQueue
 
     /// <summary>
     /// Asks the replicas for their count of this client's changes, and delivers what earlier mounts have saved. A
-    /// delegation needs that count, which replicas before version 10 do not keep.
+    /// delegation needs that count.
     /// </summary>
     /// <returns>Whether no saved change is left.</returns>
     public async ValueTask<bool> OpenAsync()

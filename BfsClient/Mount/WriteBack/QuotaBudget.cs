@@ -136,7 +136,7 @@ internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> n
         }
     }
 
-    /// <returns>Zeros if the replicas refuse, as they do before version 9.</returns>
+    /// <returns>Zeros if the replicas refuse.</returns>
     private async ValueTask<(uint Files, uint Blocks)> TakeShareAsync(ulong subject)
     {
         OpBuffer buffer = rpc.Rent();

@@ -23,9 +23,6 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
     /// <summary>A lower bound on the file's size at the replicas.</summary>
     private ulong _sizeBytes;
 
-    /// <summary>The replicas use a version that takes no size with a write.</summary>
-    private bool _lacksConditions;
-
     /// <summary>How far the earlier operations must have got before an operation may proceed.</summary>
     internal enum Need
     {
@@ -46,7 +43,6 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
         {
             // Without a lease, another mount may have truncated the file.
             _sizeBytes = inode.Cached.TryGetLeased(out FileAttributes file) ? file.SizeBytes : 0;
-            _lacksConditions = false;
         }
         bool appends = bundle.Pieces[0].Appends;
         Turn turn = new(appends ? 0 : bundle.End, appends);
@@ -77,7 +73,7 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
         {
             Turn earlier = _turns[i];
             bool suffices = need != Need.Done
-                && (!Extends(earlier) || (need == Need.Sent && earlier.IsSent && !turn.Appends && !_lacksConditions));
+                && (!Extends(earlier) || (need == Need.Sent && earlier.IsSent && !turn.Appends));
             if (turn.Follows(earlier) && !suffices)
             {
                 return true;
@@ -129,11 +125,10 @@ internal sealed class WriteOrder(OpenInode inode, LockLeases leases)
             // their results.
             need = turn.IsSent ? Need.Extended : Need.Sent;
             Retract(turn);
-            if (write.MinSizeBytes == 0 || status is not (Errno.ERANGE or Errno.EINVAL))
+            if (write.MinSizeBytes == 0 || status != Errno.ERANGE)
             {
                 return status;
             }
-            _lacksConditions |= status == Errno.EINVAL;
         }
     }
 

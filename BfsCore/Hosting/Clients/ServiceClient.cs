@@ -28,7 +28,7 @@ public sealed class ServiceClient : IAsyncDisposable
     /// completed and were not durable. Read it before a series of operations and after the
     /// <see cref="InvokeDurableAsync"/> that ends the series: if it is unchanged, all of them are durable.
     /// </summary>
-    /// <remarks>One loss may count more than once. Detection needs replicas at protocol version 8.</remarks>
+    /// <remarks>One loss may count more than once.</remarks>
     public long LossesDetected => _loop.LossesDetected;
 
     /// <summary>Joins a cluster as one of its clients, and waits until enough replicas answer.</summary>

@@ -186,12 +186,11 @@ public static class ClusterFounder
             Tolerates = plan.Tolerates,
             Data = plan.Data,
             Origin = plan.Origin,
-            FirstVersion = plan.Origin is null ? 0 : ProtocolVersion.Latest,
+            FirstVersion = plan.Origin is null ? ProtocolVersion.Generation : ProtocolVersion.Latest,
             // Only BFT-PR changes keys and recovers.
             KeyRefreshMillis = plan.Mode == ClusterMode.BftPk ? 0 : defaults.KeyRefreshMillis,
             WatchdogSeconds = plan.Mode == ClusterMode.BftPk ? 0 : defaults.WatchdogSeconds,
             MulticastGroup = plan.MulticastGroup,
-            // All members of a new cluster can encrypt; only an older one may have members that cannot.
             Encryption = local ? Encryption.Auto : Encryption.Always,
             OwnerUid = plan.OwnerUid,
             OwnerGid = plan.OwnerGid,

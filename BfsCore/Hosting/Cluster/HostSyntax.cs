@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using BfsCore.Hosting.Net;
 
 namespace BfsCore.Hosting;
 
@@ -12,9 +13,8 @@ internal static class HostSyntax
     private const int MaxNameLength = 253;
     private const int MaxLabelLength = 63;
 
-    /// <summary>Whether the host is loopback, without asking the resolver.</summary>
-    public static bool IsLoopback(string host) => host.Equals("localhost", StringComparison.OrdinalIgnoreCase)
-        || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
+    /// <inheritdoc cref="ReplicaAddresses.IsLoopback"/>
+    public static bool IsLoopback(string host) => ReplicaAddresses.IsLoopback(host);
 
     /// <returns>Why the text cannot be a host and what to write instead; null if it can.</returns>
     public static string? Problem(string host) => host switch

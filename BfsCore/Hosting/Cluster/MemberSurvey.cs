@@ -23,7 +23,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     private Statement[] _vouched = [];
 
     /// <summary>The last change that is in force at a replica.</summary>
-    private sealed record Statement(ReplicaInfo Replica, long Number, Digest Last, byte[] Change, bool IsSigned);
+    private sealed record Statement(ReplicaInfo Replica, long Number, Digest Last, byte[] Change);
 
     public ClusterConfig Members { get; private set; } = config;
 
@@ -57,9 +57,8 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             }
         }
         ClientRegistry known = Members.Registry;
-        // Ask only replicas that sign: earlier builds have no registry.
         Members = Members.With(await new RegistrySurvey(_exchange, Members, timeout)
-            .AskAllAsync(_vouched.Where(s => s.IsSigned).Select(s => s.Replica)).ConfigureAwait(false));
+            .AskAllAsync(_vouched.Select(s => s.Replica)).ConfigureAwait(false));
         RegistryFiles.RemoveUndone(directory, Members, known);
         RegistryFiles.Update(directory, Members);
     }
@@ -69,14 +68,11 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     public async Task AskAsync(ReplicaInfo? moving = null)
     {
         IEnumerable<ReplicaInfo> asked = moving is null ? Members.Replicas : Members.Replicas.Append(moving);
-        Statement[] statements = [.. (await Task.WhenAll(asked.Select(AskLastAsync)).ConfigureAwait(false))
-            .OfType<Statement>().GroupBy(s => s.Replica.Id, (_, both) => both.MaxBy(s => (s.IsSigned, s.Number))!)];
-        Answered = [.. statements.Select(s => s.Replica.Id)];
-        // Earlier builds do not sign. Their statements count only while the signed ones are not a quorum.
-        bool signedOnly = statements.Count(s => s.IsSigned) >= Members.Quorum;
-        _vouched = Array.FindAll(statements, s => s.IsSigned || !signedOnly);
+        _vouched = [.. (await Task.WhenAll(asked.Select(AskLastAsync)).ConfigureAwait(false))
+            .OfType<Statement>().GroupBy(s => s.Replica.Id, (_, both) => both.MaxBy(s => s.Number)!)];
+        Answered = [.. _vouched.Select(s => s.Replica.Id)];
         Array.ForEach(_vouched, s => _chain.Vouch(s.Replica.Id, s.Number, s.Last));
-        await FetchMissingAsync(statements).ConfigureAwait(false);
+        await FetchMissingAsync(_vouched).ConfigureAwait(false);
         foreach (MemberChange change in _chain.Advance(long.MaxValue))
         {
             // Sync it: it may be this machine's own acceptance, without which its client does not start.
@@ -85,9 +81,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
         Members = _chain.Members.With(Members.Registry);
     }
 
-    /// <summary>
-    /// Sends a change to the members before it, in an envelope or in plaintext, as each has answered.
-    /// </summary>
+    /// <summary>Sends a change to the members that this survey began with.</summary>
     public Task SendAsync(MemberChange change) => _exchange.SendAsync(change.Bytes);
 
     /// <summary>
@@ -133,31 +127,19 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
         return queries;
     }
 
-    private async Task<Statement?> AskLastAsync(ReplicaInfo replica)
-    {
-        // Anybody can send an unsigned answer, so wait for a signed one.
-        Statement? unsigned = null;
-        return await _exchange.AskLastAsync(replica, timeout, (message, nonce) =>
-        {
-            Statement? statement = ReadStatement(message, (uint)nonce, replica);
-            if (statement is { IsSigned: false })
-            {
-                unsigned = statement;
-                return null;
-            }
-            return statement;
-        }).ConfigureAwait(false) ?? unsigned;
-    }
+    private Task<Statement?> AskLastAsync(ReplicaInfo replica) =>
+        _exchange.AskLastAsync(replica, timeout, (message, nonce) => ReadStatement(message, (uint)nonce, replica));
 
+    /// <returns>Null unless the message answers this query, and the replica has signed it.</returns>
     private static Statement? ReadStatement(ReadOnlySpan<byte> message, uint serial, ReplicaInfo replica)
     {
-        if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Replica != replica.Id)
+        if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Replica != replica.Id
+            || member.Serial != serial || member.Signature.IsEmpty)
         {
             return null;
         }
-        bool isSigned = !member.Signature.IsEmpty;
-        return isSigned && (member.Serial != serial || !PublicKeys.Verify(replica.PublicKey.Span,
-            MemberMessage.Statement(replica.Id, member.LastNumber, member.LastDigest), member.Signature))
-            ? null : new Statement(replica, member.LastNumber, member.LastDigest, member.Change.ToArray(), isSigned);
+        byte[] signed = MemberMessage.Statement(replica.Id, member.LastNumber, member.LastDigest);
+        return PublicKeys.Verify(replica.PublicKey.Span, signed, member.Signature)
+            ? new Statement(replica, member.LastNumber, member.LastDigest, member.Change.ToArray()) : null;
     }
 }

@@ -26,7 +26,6 @@ internal static class MembershipClient
 
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan FollowTimeout = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan SwitchTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan ReserveTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
@@ -77,17 +76,12 @@ internal static class MembershipClient
         {
             throw MembershipException.For(refusal);
         }
-        var first = new MemberSurvey(directory, config, AnswerTimeout);
-        await RequireSupportAsync(first).ConfigureAwait(false);
-        if (change.NeededVersion > 0)
-        {
-            await RequireVersionAsync(first.Members, first.Answered, change.NeededVersion).ConfigureAwait(false);
-        }
+        var exchange = new MemberExchange(config);
         ReplicaInfo? moving = MemberChain.Moved(config, config.Then([change])).FirstOrDefault();
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            await first.SendAsync(change).ConfigureAwait(false);
+            await exchange.SendAsync(change.Bytes).ConfigureAwait(false);
             // Always ask the members before the change, because a successor is not running yet.
             var survey = new MemberSurvey(directory, config, AnswerTimeout);
             await survey.AskAsync(moving).ConfigureAwait(false);
@@ -160,63 +154,6 @@ internal static class MembershipClient
             {
                 MayStillHappen = true,
             };
-        }
-    }
-
-    /// <summary>
-    /// Waits until the protocol version that a change needs is in force, because replicas ignore the change before
-    /// that. They switch within seconds once all run a build that supports it, as in a new cluster. Also waits for
-    /// replicas that are slow to answer.
-    /// </summary>
-    internal static async Task RequireVersionAsync(ClusterConfig members, IReadOnlyList<ReplicaId> running, int needed)
-    {
-        var builds = new BuildReport?[members.N];
-        for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(PollInterval).ConfigureAwait(false))
-        {
-            builds = [.. (await MonitorClient.AskBuildsAsync(members, AnswerTimeout).ConfigureAwait(false))
-                .Zip(builds, (now, before) => now ?? before)];
-            if (running.Count(id => (builds[id.Value]?.InForce ?? 0) < needed) <= members.F)
-            {
-                return;
-            }
-            // A replica that has not answered may only be slow.
-            bool isEarlier = builds.Count(build => build?.InForce < needed) > members.F;
-            if ((isEarlier && builds.Any(build => build?.Speaks < needed))
-                || Stopwatch.GetElapsedTime(start) > SwitchTimeout)
-            {
-                throw MembershipException.For(new Refusal(RefusalReason.NeedsVersion, isEarlier
-                    ? $"this change needs protocol version {needed}, to which the replicas switch when all of them run "
-                        + "this release: see bfs status"
-                    : $"too few replicas report protocol version {needed}, which this change needs. They are "
-                        + "overloaded, or run an earlier release: see bfs status"));
-            }
-        }
-    }
-
-    /// <summary>
-    /// A replica without support for membership changes would execute one as a no-op and diverge. A faulty replica can
-    /// pretend to lack support, so up to f such replicas count as faulty.
-    /// </summary>
-    private static async Task RequireSupportAsync(MemberSurvey survey)
-    {
-        HashSet<int> running = [], supporting = [];
-        for (int attempt = 1; ; attempt++)
-        {
-            Task<MonitorAnswer?[]> status = MonitorClient.AskAllAsync(survey.Members, AnswerTimeout);
-            await survey.AskAsync().ConfigureAwait(false);
-            running.UnionWith((await status.ConfigureAwait(false)).OfType<MonitorAnswer>().Select(a => (int)a.Id));
-            supporting.UnionWith(survey.Answered.Select(id => id.Value));
-            int[] old = [.. running.Except(supporting).Order()];
-            bool areTooMany = old.Length > survey.Members.F;
-            if (!areTooMany)
-            {
-                return;
-            }
-            if (attempt == Attempts)
-            {
-                throw new MembershipException($"replicas {string.Join(", ", old)} run an earlier version, which knows "
-                    + "no changes of members: bring them up to date first");
-            }
         }
     }
 }

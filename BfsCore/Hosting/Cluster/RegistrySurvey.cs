@@ -11,8 +11,7 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
     private const int MaxQueries = 33;
 
     /// <param name="Pages">The pages that the replica has sent, by index.</param>
-    /// <param name="IsEarlier">The replica answers like an earlier build, which has no registry.</param>
-    private sealed record Claims(Dictionary<int, RegistryPage> Pages, bool IsEarlier)
+    private sealed record Claims(Dictionary<int, RegistryPage> Pages)
     {
         public bool Covers(int index) => Pages.ContainsKey(index)
             || (Pages.Count > 0 && Pages.Values.All(page => !page.IsFilled(index)));
@@ -56,7 +55,7 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
     /// </summary>
     private bool IsSettled(int index, Claims[] claims)
     {
-        IReadOnlyList<Registration>[] said = [.. claims.Where(one => one.IsEarlier || one.Covers(index))
+        IReadOnlyList<Registration>[] said = [.. claims.Where(one => one.Covers(index))
             .Select(one => one.Pages.GetValueOrDefault(index)?.Records ?? [])];
         return said.Length >= members.Quorum
             || (said.Length >= members.WeakQuorum && said.All(records => records.SequenceEqual(said[0])));
@@ -109,7 +108,7 @@ internal sealed class RegistrySurvey(MemberExchange exchange, ClusterConfig memb
     {
         var wanted = new WantedChange(Number: RegistryPage.NumberOf(index));
         byte[]? signed = await exchange.AskAsync(replica, wanted, timeout).ConfigureAwait(false);
-        var claims = new Claims([], IsEarlier: signed is []);
+        var claims = new Claims([]);
         if (RegistryPage.TryRead(signed) is { } page && page.Index == index && PublicKeys.Verify(replica.PublicKey.Span,
             RegistryPage.Statement(signed.AsSpan(..^RegistryPage.SignatureBytes)),
             signed.AsSpan(^RegistryPage.SignatureBytes)))

@@ -14,7 +14,7 @@ internal sealed record FoundingInvitation : Invitation
     private const int PageBytes = 4096;
     private const int SharedRootFlag = 1, CrashOnlyFlag = 2;
 
-    /// <summary>The layout's number lies above the flags, so earlier releases refuse a drive with chunks.</summary>
+    /// <summary>The layout's number lies above the flags.</summary>
     private const int DataShift = 2;
 
     private const int DataMask = 3 << DataShift, OriginFlag = 16;
@@ -57,7 +57,6 @@ internal sealed record FoundingInvitation : Invitation
         ClusterFounder.Describe(Plan, id => replicaKeys[id.Value], static _ => []) with
         {
             SharedRoot = SharedRoot,
-            FirstVersion = Plan.Origin is null ? ProtocolFeatures.ExtendedChanges : ProtocolVersion.Latest,
             Administrators = administrators,
         };
 

@@ -66,7 +66,6 @@ internal sealed class ReplicaEndPoints
             family => Array.TrueForAll(found, all => Array.Exists(all, a => a.AddressFamily == family)));
         OnOneMachine = Array.TrueForAll(named, all =>
             InOrder(all, port: 0, listen: null) is [var first, ..] && IPAddress.IsLoopback(first.Address));
-        HasSeveralNames = hosts.Count(host => !IPAddress.TryParse(host, out _)) > 1;
         (Local, _otherLocal) = self is { } id ? ListenAt(config.Replicas[id.Value], named[id.Value])
             : (new IPEndPoint(ClientAddress, 0), null);
         Array.ForEach(_entries, Refresh);
@@ -82,11 +81,6 @@ internal sealed class ReplicaEndPoints
 
     /// <summary>Whether all were known to be on loopback at the start.</summary>
     public bool OnOneMachine { get; }
-
-    /// <summary>
-    /// One name can fail without the others, so <see cref="OnOneMachine"/> may differ from process to process.
-    /// </summary>
-    public bool HasSeveralNames { get; }
 
     /// <summary>Where this process listens.</summary>
     public IPEndPoint Local { get; }

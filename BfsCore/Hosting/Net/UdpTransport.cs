@@ -75,9 +75,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         {
             _fromReplicas = ReplicaLane.TryOpen(_socket, OtherEndPoints);
         }
-        bool multicastsInPlain = config.Encryption == Encryption.Never && config.MulticastGroup is not null;
-        if (config.Mode != ClusterMode.NoRep && (config.Encryption == Encryption.Always
-            || ((betweenMachines || !_endPoints.OnOneMachine || _endPoints.HasSeveralNames) && !multicastsInPlain)))
+        if (Channels.AreUsed(config, betweenMachines))
         {
             _socket.OtherFamily = _endPoints.TryOpenOtherFamily();
             _channels = new Channels(config, _socket, _socket.ReceiveBufferBytes / BufferBytesOfPacket)
@@ -246,7 +244,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         }
     }
 
-    private void Unpack(ReadOnlySpan<byte> datagram, SourceAddress source, IMessageHandler handler,
+    private static void Unpack(ReadOnlySpan<byte> datagram, SourceAddress source, IMessageHandler handler,
         Reassembler reassembler)
     {
         if (Bundle.Is(datagram))
@@ -254,7 +252,6 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
             ReadOnlySpan<byte> rest = datagram[Bundle.PrefixBytes..];
             while (Bundle.TryTake(ref rest, out ReadOnlySpan<byte> message))
             {
-                _channels?.OnPlain(message, source);
                 handler.Receive(message, source);
             }
             return;
@@ -262,7 +259,6 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
         ReadOnlySpan<byte> whole = Fragment.Is(datagram) ? reassembler.Add(datagram, source) : datagram;
         if (whole.Length > 0)
         {
-            _channels?.OnPlain(whole, source);
             handler.Receive(whole, source);
         }
     }
@@ -395,7 +391,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamH
     public void Answer(SourceAddress to, ReadOnlySpan<byte> message)
     {
         if (_addresses.Decode(to) is { } address && _faults?.DropsTo(to) != true
-            && _channels?.Answer(address, to, message) != true)
+            && _channels?.Answer(address, message) != true)
         {
             _plain.Send(address, message);
         }

@@ -46,6 +46,8 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
         DropReason.Malformed => (LogLevel.Warning, "malformed"),
         DropReason.UnknownTag => (LogLevel.Warning, "unknown message type"),
         DropReason.UnknownClient => (LogLevel.Warning, "unknown client"),
+        DropReason.OtherGeneration => (LogLevel.Warning, "its release of BFS cannot work with this one. Install the "
+            + "same release on all machines, then restart the replicas and mount again"),
         DropReason.NotFromPrimary => (LogLevel.Warning, "not from the primary"),
         DropReason.Conflicting => (LogLevel.Warning, "conflicts with an earlier message"),
         // A proposal has no sender unless it suggests a wrong clock.

@@ -33,9 +33,6 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
     /// <summary>The protocol version that the replica announces, to pose as a later build. For tests only.</summary>
     public const string TestVersionVariable = "BFS_TEST_VERSION";
 
-    /// <summary>The protocol version from which commands send their membership queries encrypted.</summary>
-    private const int MemberEnvelopeVersion = 8;
-
     /// <summary>The chunk store has a thread for each processor, and so many more that wait for the disk.</summary>
     private const int ChunkDiskThreads = 4;
 
@@ -118,7 +115,7 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
         try
         {
             using ProgressHeartbeat? heartbeat = channel is null ? null : ProgressHeartbeat.OfStart(channel);
-            ServiceMark.Check(directory.Replica(id), service.Name);
+            ServiceMark.Check(directory.Replica(id), service.Name, _config);
             var stateConfig = new StateConfig(directory, id);
             stateConfig.Require(_config);
             bool neverRan = !File.Exists(Path.Combine(directory.Replica(id), "state.meta"));
@@ -272,8 +269,6 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
         {
             _loop.AddReader(_transport.OtherFamilyDescriptor, () => _transport.Receive(this));
         }
-        // While the replicas are being upgraded, commands of earlier releases can still follow the members.
-        _transport.Channels?.AnswersInPlain = () => _replica?.VersionInForce is > 0 and < MemberEnvelopeVersion;
         if (_transport.MulticastDescriptor >= 0)
         {
             _loop.AddReader(_transport.MulticastDescriptor, () => _transport.ReceiveFromReplicas(this));
@@ -303,7 +298,6 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
         _loop.AddTimer(Second, OnSecond);
         _engine.Start(_loop.Now);
         _scrubber?.Start();
-        AnnounceFirstVersion(times: 30);
         _logger.LogInformation("replica {Id} of {N} runs on {Address} as process {Pid}", _id.Value, _config.N,
             _transport.LocalEndPoint, Environment.ProcessId);
         _channel?.Send(new ControlLine { Kind = ControlLine.Running, PagesChecked = _saver.PagesChecked });
@@ -425,16 +419,6 @@ internal sealed class RunningReplica : IHashedMessageHandler, IChunkMessageHandl
         _scrubber!.SavePosition();
         _storage!.SaveForStop(_replica);
         RemoveRestoredMark();
-    }
-
-    /// <summary>A new cluster lacks features until all replicas have announced their versions.</summary>
-    private void AnnounceFirstVersion(int times)
-    {
-        if (times > 0 && _replica?.VersionInForce == _config.FirstVersion && _config.FirstVersion < _speaks)
-        {
-            _replica.TellVersion();
-            _loop.AddTimer(Second / 10, () => AnnounceFirstVersion(times - 1));
-        }
     }
 
     private void OnSecond()

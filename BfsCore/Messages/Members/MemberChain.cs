@@ -12,7 +12,7 @@ namespace BfsCore;
 /// is known without a gap is followed.
 ///
 /// Who may sign a change depends on the changes before it, so they are fetched forwards, by number, and nothing is kept
-/// unverified. Earlier builds are asked by digest, backwards: their changes need the cluster file's key only.
+/// unverified. Basic changes need the cluster file's key only, so they may also be fetched by digest, backwards.
 /// </summary>
 internal sealed class MemberChain(ClusterConfig members)
 {

@@ -5,7 +5,7 @@ namespace BfsCore;
 
 /// <summary>
 /// A part of a replica's durable <see cref="ClientRegistry"/>. A MEMBER-QUERY asks for it by a negative number, and
-/// the MEMBER carries it in place of a change. Earlier builds answer with nothing.
+/// the MEMBER carries it in place of a change.
 ///
 ///      0 its index u16   2 a bit for each page that has records u128   18 its records   then the replica's signature
 /// </summary>

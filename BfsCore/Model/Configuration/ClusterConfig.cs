@@ -118,13 +118,10 @@ public enum Durability
 /// <summary>Whether network traffic is encrypted.</summary>
 public enum Encryption
 {
-    /// <summary>
-    /// Encrypted unless all replicas are on loopback. Peers that send plaintext, as earlier versions do, are answered
-    /// in plaintext.
-    /// </summary>
+    /// <summary>Encrypted unless every replica's host is "localhost" or a loopback address.</summary>
     Auto,
 
-    /// <summary>Always encrypted, with every peer.</summary>
+    /// <summary>Encrypted on loopback too.</summary>
     Always,
 
     /// <summary>
@@ -249,15 +246,20 @@ public sealed partial record ClusterConfig
     public bool SharedRoot { get; init; }
 
     /// <summary>
-    /// The protocol version that the cluster begins with. Raising a version takes all replicas, so where changes need a
-    /// later one, a replica that is faulty or lost from the start could prevent its own replacement. No earlier
-    /// release runs a crash-only cluster, so that always begins with version 8 or later.
+    /// The protocol version that the cluster began with. A crash-only cluster has at least 8, even if its file does not
+    /// say so.
     /// </summary>
     internal int FirstVersion
     {
         get => Tolerates == FaultModel.Crashes ? Math.Max(field, FirstCrashOnlyVersion) : field;
         init;
     }
+
+    /// <summary>
+    /// The <see cref="ProtocolVersion.Generation"/> that requests must name. It is not in the cluster file. Tests and
+    /// simulations set it to zero, so that a cluster can run an earlier version and write the logs of one.
+    /// </summary>
+    internal int Generation { get; init; } = ProtocolVersion.Generation;
 
     /// <summary>
     /// The initial view-change timeout (§2.3.5), milliseconds. Measured response times shorten it, down to a quarter.
@@ -315,7 +317,11 @@ public sealed partial record ClusterConfig
     public int N => Replicas.Count;
 
     /// <summary>How messages are laid out and authenticated.</summary>
-    public MessageFormat Format => Mode == ClusterMode.BftPk ? MessageFormat.Signatures(N) : MessageFormat.Macs(N);
+    public MessageFormat Format =>
+        (Mode == ClusterMode.BftPk ? MessageFormat.Signatures(N) : MessageFormat.Macs(N)) with
+        {
+            Generation = Generation,
+        };
 
     /// <summary>Whether keys are changed and replicas recovered (BFT-PR, chapter 4).</summary>
     public bool CanRecover => Mode == ClusterMode.Bft;

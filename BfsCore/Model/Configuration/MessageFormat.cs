@@ -16,6 +16,7 @@ public readonly record struct MessageFormat
     {
         N = n;
         Signed = signed;
+        Generation = ProtocolVersion.Generation;
         AuthenticatorBytes = signed ? SignatureBytes : n * MacKey.TagBytes;
         ReplyProofBytes = signed ? SignatureBytes : MacKey.TagBytes;
     }
@@ -33,6 +34,9 @@ public readonly record struct MessageFormat
 
     /// <summary>Bytes at the end of a reply: one MAC, or a signature.</summary>
     public int ReplyProofBytes { get; }
+
+    /// <inheritdoc cref="ClusterConfig.Generation"/>
+    internal int Generation { get; init; }
 
     public static MessageFormat Macs(int n) => new(n, signed: false);
 

@@ -21,9 +21,6 @@ internal enum RefusalReason
 
     /// <summary>Nothing else is wrong with it: it is a proposal.</summary>
     TooFewSignatures,
-
-    /// <summary>The replicas use a protocol version that lacks its kind.</summary>
-    NeedsVersion,
 }
 
 /// <summary>Why a change cannot be the next one.</summary>

@@ -82,6 +82,12 @@ internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, L
 
     private void Answer(in Request request, int client)
     {
+        if (machine.Replies.Version < request.Generation)
+        {
+            // The cluster has just been upgraded. The client has the request ordered, which raises the version.
+            core.Inbox.Drop(DropReason.NotKnown, request.Client);
+            return;
+        }
         int length = machine.Read(request);
         if (leases.MustWait(leases.Executed(client)))
         {

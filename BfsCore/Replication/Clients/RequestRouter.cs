@@ -97,6 +97,11 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
     /// <returns>Whether it is the requester's, and whether a signature proves that to every replica.</returns>
     private (bool Authentic, bool Proven) Authenticate(in Request request, int requester, int payer, bool direct)
     {
+        if (!authenticator.IsOfThisGeneration(request))
+        {
+            core.Inbox.Drop(DropReason.OtherGeneration, request.Client);
+            return (false, false);
+        }
         bool rightMac = authenticator.HasRightMac(request, requester);
         bool proven = rightMac ? core.Format.Signed : authenticator.HasRightSignature(request, payer);
         if (!(rightMac && core.Keys.KnowsClient(requester)) && direct && !core.IsReplica(requester))

@@ -24,6 +24,9 @@ internal enum DropReason
 
     /// <summary>A read that would show a change with an unacknowledged invalidation, or that hit damage.</summary>
     NotKnown,
+
+    /// <summary>A NEW-KEY or a request from a build of another <see cref="ProtocolVersion.Generation"/>.</summary>
+    OtherGeneration,
 }
 
 /// <summary>

@@ -58,6 +58,11 @@ internal sealed class SessionKeys(ReplicaCore core, CheckpointVotes checkpointVo
 
     public void OnNewKey(ReadOnlySpan<byte> message)
     {
+        if (NewKey.IsOfOtherGeneration(message, out int principal))
+        {
+            core.Inbox.Drop(DropReason.OtherGeneration, principal);
+            return;
+        }
         if (!NewKey.TryParse(message, core.N, out NewKey newKey))
         {
             core.Inbox.Drop(DropReason.Malformed);

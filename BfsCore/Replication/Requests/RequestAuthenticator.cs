@@ -18,7 +18,14 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
     public ClientPenalty PenaltyOf(int requester) => _penalties[requester];
 
     /// <summary>Condition 1 of §3.2.2; in BFT-PK a signature stands in the MAC's place.</summary>
-    public bool HasRightMac(in Request request, int requester) => core.Keys.VerifyClient(requester, request);
+    public bool HasRightMac(in Request request, int requester) =>
+        IsOfThisGeneration(request) && core.Keys.VerifyClient(requester, request);
+
+    /// <summary>
+    /// A request of an earlier generation is never authentic, even if it is signed. So no correct replica orders one,
+    /// and it executes only if it was ordered before the upgrade.
+    /// </summary>
+    public bool IsOfThisGeneration(in Request request) => request.Generation == core.Format.Generation;
 
     /// <summary>A signature is valid in every session, so all replicas decide alike.</summary>
     /// <param name="payer">The principal whose budget the check is charged to.</param>
@@ -126,6 +133,6 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
     private bool VerifySignature(in Request request)
     {
         core.Counters.SignaturesChecked++;
-        return core.Keys.VerifySignature(request);
+        return IsOfThisGeneration(request) && core.Keys.VerifySignature(request);
     }
 }

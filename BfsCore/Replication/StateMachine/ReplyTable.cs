@@ -162,9 +162,12 @@ internal sealed class ReplyTable
     /// <summary>The protocol version from the next batch on; initially the cluster's first version.</summary>
     public long Version
     {
-        get => Math.Max(_region.Get<Header>(0).Version, _firstVersion);
+        get => Math.Max(RecordedVersion, _firstVersion);
         set => _region.Modify<Header>(0).Version = value;
     }
+
+    /// <summary>The version in the state itself, which is all that a rescue without the cluster file sees.</summary>
+    internal long RecordedVersion => _region.Get<Header>(0).Version;
 
     /// <summary>The size of the service's region; zero while it is the cluster file's.</summary>
     internal long GrownBytes

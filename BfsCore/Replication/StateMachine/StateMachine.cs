@@ -40,7 +40,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     private bool _isOpen;
     private bool _allReadBulk = config.FirstVersion >= ProtocolFeatures.BulkRequests;
 
-    /// <summary>The current batch's protocol version: the one in force before the batch.</summary>
+    /// <summary>The current batch's protocol version. An operation in the batch changes that of the next.</summary>
     private int _version;
     private BatchTime _time;
     private long _proposedNanos;
@@ -263,6 +263,7 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
     public long Begin(LogEntry entry, bool tentative)
     {
         BfsAssert.That(IsReady);
+        RaiseVersionFor(entry);
         _version = (int)Replies.Version;
         LastExecuted = entry.Seq;
         if (tentative)
@@ -272,6 +273,22 @@ internal sealed class StateMachine(ReplicaId id, ClusterConfig config, PagedStat
         _time = entry.ItemCount == 0 ? default : Replies.AdvanceTime(entry.TimeNanos, Settings);
         _proposedNanos = entry.TimeNanos;
         return _time.Clock;
+    }
+
+    /// <summary>
+    /// No request executes under a version below its generation, so clients need no code for earlier versions. This
+    /// takes no replica's consent: a replica that can read the request supports that version.
+    /// </summary>
+    private void RaiseVersionFor(LogEntry entry)
+    {
+        for (int i = 0; i < entry.ItemCount && Replies.RecordedVersion < config.Generation; i++)
+        {
+            int generation = Request.Parse(entry.RequestOf(entry.Items[i]), config.Format).Generation;
+            if (generation > Replies.RecordedVersion)
+            {
+                Replies.Version = generation;
+            }
+        }
     }
 
     /// <summary>

@@ -3,9 +3,10 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Rolling upgrades (docs/internals/membership.md, "Versions"): each replica signs a statement of the version that it
-/// supports, the primary has all statements ordered as one operation, and the next batch executes by the lowest of
-/// them.
+/// Raises the protocol version (docs/internals/membership.md, "Versions"). Any ordered request raises it to the
+/// generation's, and this class sends one in case no client does. Beyond that all replicas must agree: each signs a
+/// statement of the version that it supports, the primary has all statements ordered as one operation, and the next
+/// batch executes by the lowest of them.
 /// </summary>
 internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, Members members, SystemRequests requests,
     int supported) : ISystemOperation
@@ -15,6 +16,9 @@ internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, M
 
     /// <summary>The last statement of each replica.</summary>
     private readonly (ulong Counter, byte[]? Message)[] _statements = new (ulong, byte[]?)[core.N];
+
+    /// <summary>Written once and then repeated, because backups are timing it.</summary>
+    private byte[]? _raise;
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
@@ -43,6 +47,10 @@ internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, M
         {
             return null;
         }
+        if (inForce < core.Format.Generation)
+        {
+            return _raise ??= requests.Write(RaiseRequest.Operation).Message;
+        }
         Span<byte> operation = stackalloc byte[VersionStatement.SizeBytes];
         // The time at which it will execute. Without separate clocks that stays ahead of clocks that were set back.
         long time = machine.ClockAt(core.Clock.Now.WallNanos);
@@ -57,12 +65,12 @@ internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, M
         return SupportedByAll(all, time) > inForce ? requests.Write(all).Message : null;
     }
 
-    public bool Matches(ReadOnlySpan<byte> operation) =>
-        VersionStatement.TryParse(operation, out _, out _) || VersionRequest.TryParse(operation, core.Format);
+    public bool Matches(ReadOnlySpan<byte> operation) => RaiseRequest.Is(operation)
+        || VersionStatement.TryParse(operation, out _, out _) || VersionRequest.TryParse(operation, core.Format);
 
     public void Admit(in Request request, ReplicaId from)
     {
-        if (VersionRequest.TryParse(request.Operation, core.Format))
+        if (RaiseRequest.Is(request.Operation) || VersionRequest.TryParse(request.Operation, core.Format))
         {
             requests.Queue(request, from);
         }

@@ -100,7 +100,7 @@ internal enum Feature
     ClaimedZeros = 9,
 
     /// <summary>The administrators can end a client's session.</summary>
-    Eviction = BfsCore.FileProtocol.EvictCommand.FirstVersion,
+    Eviction = 9,
 
     /// <summary>A restore fits or is refused, moves back what was moved, and is exempt from quotas.</summary>
     PlannedRestores = 9,
@@ -133,7 +133,7 @@ internal enum Feature
     QuotaShares = 9,
 
     /// <summary>The administrators can make the drive read-only.</summary>
-    Seals = BfsCore.FileProtocol.SealCommand.FirstVersion,
+    Seals = 9,
 
     /// <summary>Directories may be encrypted; see <c>EncryptionRules</c>.</summary>
     Encryption = 9,

@@ -179,6 +179,8 @@ internal sealed record SimOptions
     public ClusterConfig BuildConfig(long stateBytes) => new()
     {
         Mode = Signed ? ClusterMode.BftPk : ClusterMode.Bft,
+        // Simulated clusters begin with version 0, so that every version's execution is exercised.
+        Generation = 0,
         Tolerates = Tolerates,
         Durability = Durability,
         WatchdogSeconds = 0,

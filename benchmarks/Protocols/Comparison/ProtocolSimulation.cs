@@ -51,6 +51,7 @@ internal sealed class ProtocolSimulation : IDisposable
         {
             Replicas = members.Replicas,
             Clients = members.Clients,
+            Generation = members.Generation,
             Mode = protocol.Mode ?? default,
             Tolerates = protocol.Tolerates,
             ServiceStateBytes = StateBytes,

@@ -49,6 +49,8 @@ internal sealed class MountCluster : IDisposable
         config = config with
         {
             Administrator = AdministratorKey.PublicKey,
+            // The state begins with version 0, as after an upgrade.
+            Generation = ProtocolVersion.Generation,
             Data = data,
             // A place without a key counts as free. To the simulated key exchange, zeros are a founding key.
             Clients = [.. config.Clients.Select((client, i) =>
@@ -159,7 +161,6 @@ internal sealed class MountCluster : IDisposable
 
     private async Task RunAsync(Func<Task> work)
     {
-        await Scheduler.WhileAsync(() => Replicas.Any(n => n.Replica.VersionInForce < ProtocolVersion.Latest), 100_000);
         foreach (MountNode mount in Mounts)
         {
             await mount.MountAsync();

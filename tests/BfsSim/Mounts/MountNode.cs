@@ -49,7 +49,6 @@ internal sealed class MountNode : SimNode
             Host = $"host{index}",
             MaxInodes = caches.Inodes,
             Chunks = _chunks,
-            HasVersion8 = () => Invoker.Client.HasVersion8,
             ChangeStore = client,
             Key = client.Key is { } key ? new(key.PublicKey, key) : null,
             Entropy = random.Fork(),

@@ -20,12 +20,6 @@ internal static class HostMutants
                 "(_failure?.Cause == ControlLine.DamagedState || check.StateWasAltered) && ++blamed == Attempts - 1",
                 "++blamed == Attempts - 1 && new StateArchive(directory, id).SetAside() is null"),
         },
-        new("member-veto", "one replica that poses as an earlier build blocks no member change",
-            "membership.md, Members", "BfsCore/Hosting/Cluster/MembershipClient.cs", "old.Length > survey.Members.F",
-            "old.Length > 0")
-        {
-            SoakFaults = "replace,add,revoke,intruder",
-        },
         new("former-key", "a packet under a former key, or of another incarnation, shuts nobody out",
             "transport.md, Between machines", "BfsCore/Hosting/Net/Channels/Channel.cs", """
             if (key < _usedKey) { _formerWindows.Add(number); return Opened.UnderFormerKey; } if (key > _usedKey) {

@@ -88,16 +88,6 @@ public static partial class MutantList
             Test = "PlausibleNumberTests."
                 + "A_new_primary_abandons_the_transfer_of_a_retained_checkpoint_unless_it_is_in_doubt",
         },
-        new("legacy-ping-once", "a peer that sends plain messages is pinged again after each new key", "transport.md",
-            "BfsCore/Hosting/Net/Channels/Channels.cs", "peer.WasRetested = false;", "")
-        {
-            Test = "LegacyPeerTests.A_client_whose_pings_were_all_lost_returns_to_sealed_packets_with_its_next_key",
-        },
-        new("legacy-for-good", "a peer that sends plain messages is pinged", "transport.md",
-            "BfsCore/Hosting/Net/Channels/Channels.cs", "peer is { IsLegacy: true, WasRetested: false }", "now < 0")
-        {
-            Test = "ChannelTests.Peers_that_took_each_other_for_old_return_to_sealed_packets",
-        },
         new("forced-primary", "a forced primary leaves out no VIEW-CHANGE", "agreement.md",
             Engine("ViewChange/ViewStart"), "core.Marks.Low || core.Mode.BelievesAnyOne", "core.Marks.Low")
         {

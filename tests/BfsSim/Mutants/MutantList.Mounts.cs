@@ -126,7 +126,7 @@ public static partial class MutantList
             Also = ($"{VfsFiles}LockManager.cs", "waits && !locked.Locks.IsWeakenedBy(wanted)", "waits"),
         },
         new("writes-carry-no-token", "writes under a lock carry its fencing token", LockGuarantee,
-            $"{WriteBackFiles}LockLeases.cs", "mutation.Fence = _replicasFence ? locked.WriteFence : default;",
+            $"{WriteBackFiles}LockLeases.cs", "mutation.Fence = locked.WriteFence;",
             "mutation.Fence = default;")
         {
             Test = "FencingTests.A_change_that_arrives_before_the_mount_knows_of_the_loss_is_refused",

@@ -90,22 +90,6 @@ public sealed class DataLayoutTests : IDisposable
             StringComparison.Ordinal);
     }
 
-    [Fact]
-    public void Mounts_that_do_not_say_that_they_read_chunks_are_risks()
-    {
-        ClusterConfig config = ClusterFounder.Create(Cluster, new ClusterPlan { Clients = 3 });
-        ClientSession current = new(new ClientId(1024)) { Host = "attic", MountPoint = "/a", Version = 9 };
-        ClientSession earlier = new(new ClientId(1025)) { Host = "cellar", MountPoint = "/b" };
-        IEnumerable<string> Risks(DriveSessions? sessions) =>
-            EarlierMounts.Risks(config, sessions, EarlierMounts.LoseLargeFiles);
-        Assert.Empty(Risks(new DriveSessions(3, [current], [])));
-        Assert.Collection(Risks(new DriveSessions(4, [current, earlier, new(new(1026))], [])),
-            risk => Assert.Contains("on cellar:/b is of a release before", risk, StringComparison.Ordinal),
-            risk => Assert.StartsWith("client 1026 \"client-1026\" does not say", risk, StringComparison.Ordinal));
-        Assert.Single(Risks(new DriveSessions(2, [current], [])));
-        Assert.Single(Risks(sessions: null));
-    }
-
     private (int ExitCode, string Error) Run(string command)
     {
         using var error = new StringWriter();

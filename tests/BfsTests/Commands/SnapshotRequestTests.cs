@@ -228,14 +228,6 @@ public sealed class SnapshotRequestTests : IDisposable
         Assert.Matches(@" \$'/\.snapshots/[^/]+/caf\\351'$", RestoreText.Undo(list, name, _ => true));
     }
 
-    [Fact]
-    public void Replicas_of_version_8_show_that_they_would_ignore_a_dry_run()
-    {
-        Assert.NotNull(Snapshots.Report());
-        _volume.Version = 8;
-        Assert.Null(Snapshots.Report());
-    }
-
     private static void Refused(string message, Action request) =>
         Assert.Contains(message, Assert.Throws<CommandException>(request).Message, StringComparison.Ordinal);
 

@@ -15,12 +15,11 @@ public sealed class KeyringTests
     private static readonly Caller s_anna = new(7, 7);
 
     [Theory]
-    [InlineData(9, false)]
-    [InlineData(10, false)]
-    [InlineData(10, true)]
-    public void The_first_write_after_a_client_has_left_starts_a_key_for_the_others(int version, bool delegates)
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_first_write_after_a_client_has_left_starts_a_key_for_the_others(bool delegates)
     {
-        using EncryptedDrive drive = new(delegates, version: version);
+        using EncryptedDrive drive = new(delegates);
         KeyedMount mount = drive.Owner, kept = drive.MountWithGrant(), gone = drive.MountWithGrant();
         OpenFile file = mount.Timed.Create("open", drive.Top);
 

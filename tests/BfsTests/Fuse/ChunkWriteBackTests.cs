@@ -139,12 +139,10 @@ public sealed class ChunkWriteBackTests
         chunked.AssertStored(file, data);
     }
 
-    [Theory]
-    [InlineData(Pages, null)]
-    [InlineData(Coded, 8)]
-    public void A_drive_without_chunks_gets_the_data_in_pages(int layout, int? version)
+    [Fact]
+    public void A_drive_without_chunks_gets_the_data_in_pages()
     {
-        using ChunkedDrive chunked = new(layout, version: version);
+        using ChunkedDrive chunked = new(Pages);
         byte[] data = Data((3 * MiB) + 5);
         OpenFile file = chunked.Save("file", data);
         Assert.Equal((0, 1), (chunked.Stores.Stores, chunked.Drive.Own.Log.Count(op => op == FileOp.Reserve)));

@@ -15,14 +15,13 @@ internal sealed class ChunkedDrive : IDisposable
 
     /// <param name="adjust">Changes the writer's options.</param>
     public ChunkedDrive(int layout = Coded, bool delegates = false,
-        Func<MountStackOptions, MountStackOptions>? adjust = null, int? version = null)
+        Func<MountStackOptions, MountStackOptions>? adjust = null)
     {
         Drive = new(TestDrive.SmallBytes)
         {
             CanLosePower = true,
             CarriesBulk = true,
             DataFragments = layout,
-            Version = version ?? ProtocolVersion.Latest,
         };
         Stores = new TestChunkStores(Drive);
         Writer = Mount(delegates, adjust);

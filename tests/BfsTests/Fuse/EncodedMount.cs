@@ -224,10 +224,14 @@ internal sealed class EncodedMount
             case FileOp.Symlink:
                 return new CreateMutation(op, by, file, reader.Name().ToArray(), 0, target: reader.Name().ToArray());
             case FileOp.Unlink or FileOp.Rmdir:
-                return new RemoveMutation(op, by, file, reader.Name().ToArray(), InUse(ref reader));
+                byte[] removed = reader.Name().ToArray();
+                return new RemoveMutation(op, by, file, removed, InUse(ref reader, file, removed));
             case FileOp.Rename:
-                return new RenameMutation(by, file, reader.Name().ToArray(), reader.Handle(), reader.Name().ToArray(),
-                    (RenameFlags)reader.U32(), InUse(ref reader));
+                byte[] oldName = reader.Name().ToArray();
+                FileHandle newParent = reader.Handle();
+                byte[] newName = reader.Name().ToArray();
+                return new RenameMutation(by, file, oldName, newParent, newName, (RenameFlags)reader.U32(),
+                    InUse(ref reader, newParent, newName));
             case FileOp.Link:
                 return new LinkMutation(by, file, reader.Handle(), reader.Name().ToArray());
             case FileOp.SetAttr:
@@ -267,7 +271,7 @@ internal sealed class EncodedMount
     }
 
     /// <summary>The files that an operation names, or more than it can name.</summary>
-    private static FilesInUse InUse(ref WireReader reader)
+    private FilesInUse InUse(ref WireReader reader, FileHandle directory, byte[] name)
     {
         HashSet<ulong> files = [];
         int count = reader.U16();
@@ -279,7 +283,8 @@ internal sealed class EncodedMount
         {
             files.UnionWith(Enumerable.Range(0, FileLimits.MaxHeldHandles + 1).Select(i => (ulong)i));
         }
-        return new FilesInUse(files, Expected: null);
+        bool isCached = Stack.Cache.Inodes.TryFindName(directory, name, out FileHandle expected);
+        return new FilesInUse(files, isCached ? expected : default);
     }
 
     private static int Encode(Mutation change, Span<byte> body)

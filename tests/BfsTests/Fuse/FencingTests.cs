@@ -317,38 +317,4 @@ public sealed class FencingTests : IDisposable
         _drive[0].Reconnect();
         Assert.Equal((Errno.Ok, Errno.Ok, ""), (_drive.Wait(unlock), _drive.Wait(truncation), ReadThere()));
     }
-
-    [Fact]
-    public void Locked_files_can_be_changed_on_replicas_that_do_not_fence_yet_and_when_they_begin_to()
-    {
-        _drive.Version = 7;
-        Start();
-        OpenFile made = _mount.Create("new");
-        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(made), _mount.Write(made, 0, "text")));
-        Assert.Equal(Errno.Ok, _drive.Wait(_mount.Files.AllocateAsync(made, 0, 9, AllocateChange.Extend, null)));
-        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Write(_file, 0, "B")));
-        _drive.Version = 8;
-        Assert.Equal((Errno.Ok, Errno.Ok, Errno.Ok),
-            (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), _mount.Fsync(made)));
-        _drive.Idle(11);
-        _drive[0].IsCutOff = true;
-        OtherTakesOver();
-        ValueTask<Errno> write = WriteAsync(places: 1);
-        _drive[0].Reconnect();
-        Assert.Equal((Errno.EIO, Theirs), (_drive.Wait(write), ReadThere()));
-    }
-
-    /// <summary>The replicas have not noted that lock, so they cannot tell on which side of it a change was.</summary>
-    [Fact]
-    public void A_lock_from_before_fencing_is_not_lost_to_an_earlier_change_by_another_mount()
-    {
-        _drive.Version = 7;
-        Start();
-        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Lock(_file, LockKind.None)));
-        _drive.Version = 8;
-        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Write(_file, 0, "B")));
-        _drive.Idle(1.1);
-        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), LockLosses));
-        Assert.Equal(("BEfore", Errno.EAGAIN), (ReadThere(), _other.Lock(_there)));
-    }
 }

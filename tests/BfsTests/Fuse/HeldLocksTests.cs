@@ -41,12 +41,9 @@ public sealed class HeldLocksTests : IDisposable
         Assert.Equal((Errno.Ok, Errno.ESTALE), (_drive.Wait(removal), _drive.Wait(opening).Error));
     }
 
-    [Theory]
-    [InlineData(7, Errno.ESTALE)]
-    [InlineData(8, Errno.Ok)]
-    internal void A_removal_that_meets_an_unexpected_file_does_not_free_it_under_an_open(int version, Errno opens)
+    [Fact]
+    public void A_removal_that_meets_an_unexpected_file_does_not_free_it_under_an_open()
     {
-        _drive.Version = version;
         (OpenFile expected, OpenFile other) = (_other.Create("file"), _other.Create("other"));
         _other.Files.Release(expected);
         _other.Files.Release(other);
@@ -60,14 +57,11 @@ public sealed class HeldLocksTests : IDisposable
         ValueTask<Outcome<OpenFile>> opening = _other.Files.OpenAsync(LoopMount.Root, other.Handle, OpenMode.ReadWrite);
         _drive[1].Reconnect();
         Outcome<OpenFile> opened = _drive.Wait(opening);
-        Assert.Equal((Errno.Ok, opens), (_drive.Wait(removal), opened.Error));
-        if (!opened.Failed)
-        {
-            _drive.Idle(60);
-            Assert.Equal((Errno.Ok, Errno.Ok), (_other.Write(opened.Value, 0, "text"), _other.Fsync(opened.Value)));
-            _other.Files.Release(opened.Value);
-            _drive.Idle(1);
-        }
+        Assert.Equal((Errno.Ok, Errno.Ok), (_drive.Wait(removal), opened.Error));
+        _drive.Idle(60);
+        Assert.Equal((Errno.Ok, Errno.Ok), (_other.Write(opened.Value, 0, "text"), _other.Fsync(opened.Value)));
+        _other.Files.Release(opened.Value);
+        _drive.Idle(1);
         Assert.Equal(Errno.ESTALE, _drive.Wait(_other.Files.GetAttrAsync(LoopMount.Root, other.Handle)).Error);
     }
 

@@ -9,7 +9,8 @@ public sealed class LeasePriorityTests
     [Fact]
     public void Renewals_overtake_the_operations_that_wait_for_a_slot()
     {
-        using LoopMount fixture = new(slots: 1);
+        using var drive = TestDrive.Started();
+        using LoopMount fixture = new(slots: 1, drive: drive);
         OpenFile file = fixture.Create("locked");
         var wanted = new FileLock(LockKind.Exclusive, OfWhole: true, Owner: 1, 0, ulong.MaxValue);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.SetLockAsync(file, wanted, waits: false, call: null)));

@@ -68,12 +68,10 @@ public sealed class LockRenewalTests : IDisposable
         Assert.Equal(Errno.Ok, LockThere(s_first));
     }
 
-    [Theory]
-    [InlineData(7)]
-    [InlineData(8)]
-    public void A_renewal_that_meets_another_holder_reports_the_loss(int version)
+    [Fact]
+    public void A_renewal_that_meets_another_holder_reports_the_loss()
     {
-        OpenFile there = LoseLockWhileCutOff(version);
+        OpenFile there = LoseLockWhileCutOff();
         _drive[0].Reconnect();
         _drive[0].IsCutOff = true;
         Assert.Equal(Errno.Ok, _drive.Wait(SetAsync(_other, there, s_unlock)));
@@ -82,12 +80,10 @@ public sealed class LockRenewalTests : IDisposable
         Assert.Equal(1, LockLosses);
     }
 
-    [Theory]
-    [InlineData(7)]
-    [InlineData(8)]
-    public void A_lock_that_waits_behind_a_failing_renewal_is_refused(int version)
+    [Fact]
+    public void A_lock_that_waits_behind_a_failing_renewal_is_refused()
     {
-        OpenFile there = LoseLockWhileCutOff(version);
+        OpenFile there = LoseLockWhileCutOff();
         Task<Errno> second = SetAsync(_mount, _file, s_second).AsTask();
         // Only the renewal arrives while the other mount has the lock.
         _drive[0].Sending = op => _drive[0].IsCutOff |= (FileOp)op.Span[0] == FileOp.SetLocks;
@@ -173,15 +169,13 @@ public sealed class LockRenewalTests : IDisposable
 
     /// <summary>No other mount uses the file meanwhile, so no lock may be lost.</summary>
     [Theory]
-    [InlineData(7, true, false)]
-    [InlineData(null, false, false)]
-    [InlineData(null, true, false)]
-    [InlineData(null, false, true)]
-    [InlineData(null, true, true)]
-    public void Renewals_in_any_order_with_changes_leave_the_locks_that_programs_hold(int? version, bool delegates,
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void Renewals_in_any_order_with_changes_leave_the_locks_that_programs_hold(bool delegates,
         bool losesPower)
     {
-        _drive.Version = version ?? _drive.Version;
         Start(delegates);
         Assert.Equal(Errno.Ok, _mount.Fsync(_file));
         SimRandom random = new(1);
@@ -290,9 +284,8 @@ public sealed class LockRenewalTests : IDisposable
     }
 
     /// <returns>The file on the other mount, which has the lock now.</returns>
-    private OpenFile LoseLockWhileCutOff(int version)
+    private OpenFile LoseLockWhileCutOff()
     {
-        _drive.Version = version;
         Start(delegates: false);
         Lock(s_first);
         OpenFile there = _other.Open(_file.Handle);

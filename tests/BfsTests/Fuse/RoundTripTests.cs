@@ -116,6 +116,8 @@ public sealed class RoundTripTests : IDisposable
     {
         FileHandle file = NewFile("a", 100);
         NewFile("b", 100);
+        Lookup("a");
+        Lookup("b");
         Costs("", () => _kernel.Ask(FuseOpcode.Unlink, 1, Name("b")), FileOp.Unlink);
         Costs("the kernel asks before it removes the next one", () => Stat(FileHandle.Root));
         ulong handle = Open(file, ReadWrite);

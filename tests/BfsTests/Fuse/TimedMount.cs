@@ -34,7 +34,6 @@ internal sealed class TimedMount
             Host = "laptop",
             Snapshot = snapshot,
             MaxInodes = maxInodes,
-            HasVersion8 = () => drive.Version >= 8,
             CarriesBulk = () => drive.CarriesBulk,
         };
         _options = adjust?.Invoke(options, client) ?? options;

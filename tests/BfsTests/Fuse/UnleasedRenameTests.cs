@@ -19,7 +19,7 @@ public sealed class UnleasedRenameTests
         CacheUpdater updater = new(cache);
         FileAttributes directory = new() { Handle = FileHandle.Root, Mode = ModeBits.Directory, CtimeNanos = 1 };
         RenameMutation rename = new(new Credentials(0, 0, []), FileHandle.Root, [1], FileHandle.Root, [2],
-            RenameFlags.None, new FilesInUse([], Expected: null));
+            RenameFlags.None, new FilesInUse([], Expected: default));
 
         PendingMutation pending = updater.Begin(rename);
         rename.Result = new MutationResult(default, default, IsOrphaned: false, directory, directory);

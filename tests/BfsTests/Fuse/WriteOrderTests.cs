@@ -13,14 +13,13 @@ public sealed class WriteOrderTests
     private static readonly TimeSpan s_step = TimeSpan.FromMilliseconds(1);
 
     [Theory]
-    [InlineData(Coded, 10)]
-    [InlineData(Pages, 10)]
-    [InlineData(Coded, 9)]
-    public void A_file_is_a_prefix_of_itself_in_whatever_order_its_operations_arrive(int layout, int version) =>
+    [InlineData(Coded)]
+    [InlineData(Pages)]
+    public void A_file_is_a_prefix_of_itself_in_whatever_order_its_operations_arrive(int layout) =>
         Snfsd.FuzzSeeds.Run(TestSize.Of(Seeds, longRun: 200), seed =>
         {
             SimRandom random = new(seed);
-            using ChunkedDrive chunked = new(layout, delegates: seed % 2 == 0, version: version);
+            using ChunkedDrive chunked = new(layout, delegates: seed % 2 == 0);
             chunked.Stores.Delay = () => TimeSpan.FromMilliseconds(random.Choose(0, 0, 1, 30));
             byte[] data = Data(random.Between(3 * MiB, 5 * MiB), (int)seed);
             OpenFile file = chunked.Writer.Create("file");

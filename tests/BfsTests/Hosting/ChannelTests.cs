@@ -23,7 +23,7 @@ public sealed class ChannelTests
         private readonly int _portA = LoopbackPeers.FreePort();
         private readonly int _portB = LoopbackPeers.FreePort();
 
-        public Pair(Encryption encryption = Encryption.Always, bool isOldB = false)
+        public Pair(Encryption encryption = Encryption.Always)
         {
             using InMemoryCluster cluster = new();
             ClusterConfig At(params int[] ports) => cluster.Config with
@@ -32,7 +32,7 @@ public sealed class ChannelTests
                 Replicas = [.. cluster.Config.Replicas.Select((r, i) => r with { Port = i < 2 ? ports[i] : 9 + i })],
             };
             A = UdpTransport.ForReplica(At(_portA, PortOf(_beforeB)), new ReplicaId(0), betweenMachines: true);
-            B = UdpTransport.ForReplica(At(PortOf(_beforeA), _portB), new ReplicaId(1), betweenMachines: !isOldB);
+            B = UdpTransport.ForReplica(At(PortOf(_beforeA), _portB), new ReplicaId(1), betweenMachines: true);
             ChangeKeys(1);
         }
 
@@ -55,7 +55,7 @@ public sealed class ChannelTests
         }
 
         /// <summary>Each gets a plain message in the other's name, before any sealed packet.</summary>
-        public void MistakeEachOtherForOld()
+        public void ForgePlainMessages()
         {
             _beforeB.SendTo(Message(64, 1), new IPEndPoint(IPAddress.Loopback, _portA));
             _beforeA.SendTo(Message(64, 2), new IPEndPoint(IPAddress.Loopback, _portB));
@@ -167,36 +167,14 @@ public sealed class ChannelTests
         Assert.Equal(50, pair.AtB.Count);
     }
 
-    /// <summary>A party of an earlier version, which knows no sealed packets.</summary>
-    [Fact]
-    public void A_peer_that_sends_plaintext_is_answered_in_plaintext()
-    {
-        using var pair = new Pair(Encryption.Auto, isOldB: true);
-        pair.A.SendToReplica(new ReplicaId(1), Message(64, 1));
-        pair.B.SendToReplica(new ReplicaId(0), Message(64, 2));
-        pair.Run(() => pair.AtA.Count > 0);
-        pair.A.SendToReplica(new ReplicaId(1), Message(9_000, 3));
-        pair.Run(() => pair.AtB.Any(m => m.Length == 9_000));
-        Assert.Contains(pair.AtB, m => m.Length == 9_000);
-    }
-
     /// <summary>Plain datagrams are readable, and do not pass an MTU black hole.</summary>
     [Theory]
-    [InlineData(Encryption.Never, false)]
-    [InlineData(Encryption.Auto, true)]
-    public void Peers_that_took_each_other_for_old_return_to_sealed_packets(Encryption encryption, bool losesFirstPing)
+    [InlineData(Encryption.Never)]
+    [InlineData(Encryption.Auto)]
+    public void A_peer_that_sends_plaintext_still_gets_sealed_packets(Encryption encryption)
     {
-        using var pair = new Pair(encryption) { Loss = losesFirstPing ? 1 : 0 };
-        pair.MistakeEachOtherForOld();
-        if (losesFirstPing)
-        {
-            pair.Run(() => pair.Seen.Count >= 2);
-            pair.Loss = 0;
-            pair.ChangeKeys(2);
-        }
-        int before = pair.Seen.Count;
-        // The pings, and their acknowledgments.
-        pair.Run(() => pair.Seen.Count >= before + 4);
+        using var pair = new Pair(encryption);
+        pair.ForgePlainMessages();
 
         pair.A.SendToReplica(new ReplicaId(1), Message(9_000, 3));
         pair.B.SendToReplica(new ReplicaId(0), Message(9_000, 4));

@@ -49,58 +49,33 @@ public sealed class MemberEnvelopeTests : IDisposable
         }
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void A_stranger_is_answered_in_plain_only_during_an_upgrade(bool upgrading)
+    [Fact]
+    public void A_plain_query_gets_no_answer()
     {
         UdpTransport replica = OpenWithAdministrator();
-        replica.Channels!.AnswersInPlain = () => upgrading;
         using Socket stranger = Bind();
         stranger.SendTo(_query, new IPEndPoint(IPAddress.Loopback, replica.LocalEndPoint.Port));
         Assert.True(SpinWait.SpinUntil(() => replica.Receive(new Party(replica)), 30_000));
         replica.Flush();
-        Assert.Equal(upgrading, stranger.Poll(TimeSpan.FromSeconds(upgrading ? 30 : 0.1), SelectMode.SelectRead));
+        Assert.False(stranger.Poll(TimeSpan.FromSeconds(0.1), SelectMode.SelectRead));
     }
 
     [Fact]
-    public void A_member_that_opens_no_envelopes_is_told_and_answered_through_its_channel()
+    public void A_member_is_told_and_answered_in_envelopes()
     {
-        // Without an administrator a transport treats these messages as earlier releases do.
-        UdpTransport earlier = _peers.Open(1), replica = OpenWithAdministrator();
-        NewKey(0, 1, replica, earlier);
-        NewKey(1, 1, earlier, replica);
-        var heard = new Party(earlier);
-        earlier.SendToReplica(new ReplicaId(0), _query);
+        UdpTransport replica = OpenWithAdministrator(), other = _peers.Open(1);
+        NewKey(0, 1, replica, other);
+        NewKey(1, 1, other, replica);
+        var heard = new Party(other);
+        other.SendToReplica(new ReplicaId(0), _query);
         replica.SendToReplica(new ReplicaId(1), Party.Member());
         Assert.True(SpinWait.SpinUntil(() =>
         {
-            earlier.Flush();
+            other.Flush();
             replica.Receive(new Party(replica));
             replica.Flush();
-            earlier.Receive(heard);
+            other.Receive(heard);
             return heard.Members >= 2;
-        }, 30_000));
-    }
-
-    /// <summary>Such a client never asks: it follows a replacement only by what it is told.</summary>
-    [Fact]
-    public void A_client_that_opens_no_envelopes_is_told_through_its_channel()
-    {
-        using var earlier = UdpTransport.ForClient(_peers.Config);
-        UdpTransport replica = OpenWithAdministrator();
-        ClientId client = _peers.Config.Clients[0].Id;
-        earlier.UseSecret(client.Value, 0, chosenHere: true, counter: 1, new byte[16]);
-        replica.BindClient(client,
-            new AddressBook().Encode(new IPEndPoint(IPAddress.Loopback, earlier.LocalEndPoint.Port).Serialize()));
-        replica.UseSecret(0, client.Value, chosenHere: false, counter: 1, new byte[16]);
-        replica.SendToClient(client, Party.Member());
-        var heard = new Party(earlier);
-        Assert.True(SpinWait.SpinUntil(() =>
-        {
-            replica.Flush();
-            earlier.Receive(heard);
-            return heard.Members > 0;
         }, 30_000));
     }
 

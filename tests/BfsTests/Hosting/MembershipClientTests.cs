@@ -90,24 +90,6 @@ public sealed class MembershipClientTests : IDisposable
     }
 
     [Fact]
-    public async Task Two_replicas_that_know_no_changes_block_a_change()
-    {
-        _replicas[2].KnowsMembers = _replicas[3].KnowsMembers = false;
-        var error = await Assert.ThrowsAsync<MembershipException>(() => RevokeAsync(TimeSpan.FromSeconds(60)));
-        Assert.Contains("replicas 2, 3", error.Message, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task A_query_that_times_out_is_not_taken_for_an_earlier_release()
-    {
-        _replicas.ForEach(r => r.MissesBuildQueries = 1);
-        _replicas[2].MissesMemberQueries = _replicas[3].MissesMemberQueries = 1;
-        MemberChange settings = Next(_config, TestChain.Window(2)).Changes[^1];
-        await MembershipClient.MakeAsync(_directory, _config, settings, TimeSpan.FromSeconds(60));
-        AssertChain(Kept(), settings);
-    }
-
-    [Fact]
     public async Task A_liar_does_not_choose_the_change_to_build_on()
     {
         MemberChange first = Revocation(null, 0), vain = Revocation(null, 2);
@@ -136,22 +118,19 @@ public sealed class MembershipClientTests : IDisposable
     }
 
     [Fact]
-    public async Task Replicas_of_a_build_that_does_not_sign_are_followed()
+    public async Task Unsigned_answers_count_for_nothing()
     {
-        MemberChange first = Revocation(null, 0);
-        _replicas.ForEach(r => (r.Signs, r.Chain) = (false, [first]));
-        AssertChain((await MembershipClient.RefreshAsync(_directory, _config)).Changes, first);
+        _replicas.ForEach(r => (r.Signs, r.Chain) = (false, [Revocation(null, 0)]));
+        AssertChain((await MembershipClient.FollowAsync(_directory, _config)).Changes);
     }
 
+    /// <summary>The scripted replicas open no envelopes.</summary>
     [Fact]
-    public async Task Replicas_of_a_build_that_opens_no_envelopes_are_asked_in_plain()
+    public async Task A_cluster_that_encrypts_is_never_asked_in_plaintext()
     {
-        MemberChange first = Revocation(null, 0), second = Revocation(first, 1), third = Revocation(second, 2);
-        _replicas.ForEach(r => r.Chain = [first, second]);
-        ClusterConfig members =
-            await MembershipClient.RefreshAsync(_directory, _config with { Encryption = Encryption.Always });
-        await MembershipClient.MakeAsync(_directory, members, third, TimeSpan.FromSeconds(60));
-        AssertChain(Kept(), first, second, third);
+        _replicas.ForEach(r => r.Chain = [Revocation(null, 0)]);
+        ClusterConfig encrypted = _config with { Encryption = Encryption.Always };
+        AssertChain((await MembershipClient.FollowAsync(_directory, encrypted)).Changes);
     }
 
     [Fact]
@@ -271,9 +250,9 @@ public sealed class MembershipClientTests : IDisposable
         ClusterConfig invited = Next(_config, invitation);
         MemberChange Acceptance(int key) =>
             invited.Sign(ChangeOf.Acceptance(invitation, TestChain.Key(key)), TestChain.Invited, key);
-        async Task<RefusalReason?> RefusalOf(MemberChange change, MemberChange? rival = null, int version = 8)
+        async Task<RefusalReason?> RefusalOf(MemberChange change, MemberChange? rival = null)
         {
-            _replicas.ForEach(r => (r.Chain, r.Rival, r.Version) = ([.. invited.Changes], rival, version));
+            _replicas.ForEach(r => (r.Chain, r.Rival) = ([.. invited.Changes], rival));
             var error = await Assert.ThrowsAsync<MembershipException>(
                 () => MembershipClient.MakeAsync(_directory, invited, change, TimeSpan.FromSeconds(60)));
             Assert.False(error.MayStillHappen);
@@ -282,23 +261,11 @@ public sealed class MembershipClientTests : IDisposable
         MemberChange settings = Next(invited, TestChain.Window(2)).Changes[^1];
 
         Assert.Equal(RefusalReason.TooFewSignatures, await RefusalOf(settings.With([])));
-        Assert.Equal(RefusalReason.NeedsVersion, await RefusalOf(settings, version: 7));
-        Assert.Equal(RefusalReason.NeedsVersion,
-            await RefusalOf(Next(invited, ChangeOf.Settings([new("scrubHours", "24")])).Changes[^1], version: 8));
         Assert.Equal(RefusalReason.Expired,
             await RefusalOf(Next(invited, invitation with { ExpiresNanos = 1 }).Changes[^1]));
         Assert.Equal(RefusalReason.Outdated, await RefusalOf(Acceptance(TestChain.Joiner), rival: settings));
         Assert.Equal(RefusalReason.AlreadyUsed,
             await RefusalOf(Acceptance(TestChain.Joiner), rival: Acceptance(TestChain.Thief)));
-    }
-
-    [Fact]
-    public async Task Replicas_that_are_slow_to_name_their_builds_are_asked_again()
-    {
-        _replicas.ForEach(r => r.MissesFirstBuildQuery = true);
-        MemberChange settings = Next(_config, TestChain.Window(2)).Changes[^1];
-        await MembershipClient.MakeAsync(_directory, _config, settings, TimeSpan.FromSeconds(60));
-        AssertChain(Kept(), [settings]);
     }
 
     [Theory]
@@ -345,7 +312,8 @@ public sealed class MembershipClientTests : IDisposable
 
         MemberChanges inviter = On(0), keeper = On(0, keeps: true);
         Assert.Null(inviter.Make(Successor(long.MaxValue)) ?? keeper.Make(Successor(long.MaxValue)));
-        Assert.Equal((proposal[1].Digest, 1), (inviter.Proposed!.Digest, keeper.Proposed!.Number));
+        Assert.True(inviter.Proposed is { Kind: ChangeKind.Invitation, Principal: 3, Number: 2, IsMovable: true });
+        Assert.Equal(1, keeper.Proposed!.Number);
 
         // The key that retires completes the first change, but cannot sign the second.
         Assert.Empty(On(3).Sign(proposal, () => true));
@@ -387,10 +355,7 @@ public sealed class MembershipClientTests : IDisposable
         private readonly Socket _socket = LoopbackPeers.Bind();
         private readonly KeySigner _key = new(InMemoryCluster.NewKeyPair(), () => 1);
         private readonly Thread _thread;
-        private readonly List<ulong> _buildQueries = [];
-        private readonly List<ulong> _memberQueries = [];
         private volatile bool _stops;
-        private ulong? _firstBuildQuery;
 
         public ScriptedReplica(int id)
         {
@@ -405,12 +370,6 @@ public sealed class MembershipClientTests : IDisposable
         public bool Signs { get; set; } = true;
         public bool Executes { get; set; } = true;
         public TimeSpan ClockAhead { get; set; }
-        public bool MissesFirstBuildQuery { get; set; }
-        public int Version { get; set; } = ProtocolVersion.Latest;
-
-        // So many of the first queries get no answer, however often they are resent.
-        public int MissesBuildQueries { get; set; }
-        public int MissesMemberQueries { get; set; }
 
         /// <summary>Executed in place of the next change that arrives.</summary>
         public MemberChange? Rival { get; set; }
@@ -455,21 +414,9 @@ public sealed class MembershipClientTests : IDisposable
                 ClockProtocol.WriteAnswer(answer, nonce, Info.Id, new ClusterClock(ClockAhead).NowNanos, 0);
                 _socket.SendTo(answer, source);
             }
-            else if (BuildProtocol.TryReadQuery(message, out nonce)
-                && Ordinal(_buildQueries, nonce) >= MissesBuildQueries)
+            else if (KnowsMembers && MemberQuery.TryParse(message, out Digest wanted))
             {
-                if (MissesFirstBuildQuery && nonce == (_firstBuildQuery ??= nonce))
-                {
-                    return;
-                }
-                byte[] answer = new byte[BuildProtocol.SizeBytes];
-                BuildProtocol.WriteAnswer(answer, nonce, Info.Id, new BuildReport("scripted", Version, Version));
-                _socket.SendTo(answer, source);
-            }
-            else if (KnowsMembers && MemberQuery.TryParse(message, out Digest wanted)
-                && Ordinal(_memberQueries, (uint)MemberQuery.SerialOf(message)) >= MissesMemberQueries)
-            {
-                uint serial = Signs ? (uint)MemberQuery.SerialOf(message) : 0;
+                uint serial = (uint)MemberQuery.SerialOf(message);
                 byte[] signature = new byte[MemberMessage.SignatureBytes];
                 if (ForgedFirst is { } forged)
                 {
@@ -488,15 +435,6 @@ public sealed class MembershipClientTests : IDisposable
             {
                 Chain = [.. Chain, Rival ?? change];
             }
-        }
-
-        private static int Ordinal(List<ulong> seen, ulong nonce)
-        {
-            if (!seen.Contains(nonce))
-            {
-                seen.Add(nonce);
-            }
-            return seen.IndexOf(nonce);
         }
 
         private void Send(MemberChange? last, MemberChange? change, uint serial, byte[] signature, EndPoint to,

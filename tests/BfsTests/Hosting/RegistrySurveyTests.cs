@@ -141,10 +141,10 @@ public sealed class RegistrySurveyTests : IDisposable
     }
 
     [Fact]
-    public async Task The_empty_answers_of_an_earlier_build_change_nothing()
+    public async Task Empty_answers_leave_the_survey_incomplete()
     {
         Array.ForEach(_replicas, replica => replica.Instead = []);
-        Assert.True(await SurveyAsync() is { IsEmpty: true, IsIncomplete: false });
+        Assert.True(await SurveyAsync() is { IsEmpty: true, IsIncomplete: true });
         Assert.Equal([Guest(Far)], (await SurveyAsync(known: Guest(Far))).Records);
     }
 

@@ -34,7 +34,8 @@ public sealed class InvitationTests
         Assert.Equal(founding.Plan with { Hosts = read.Plan.Hosts }, read.Plan);
         Assert.Equal(founding.Administrator, read.Administrator);
         Assert.Equal((founding.Expires, true), (read.Expires, read.SharedRoot));
-        Assert.Equal(8, read.Cluster([.. hosts.Select(_ => read.Administrator)], Administrators.None).FirstVersion);
+        Assert.Equal(ProtocolVersion.Generation,
+            read.Cluster([.. hosts.Select(_ => read.Administrator)], Administrators.None).FirstVersion);
     }
 
     [Theory]

@@ -126,7 +126,6 @@ public sealed class BulkRequestTests
         {
             faulty.Send(faulty.Request(BulkSlot, 1, s_smallBulk, signature: true));
             Assert.Equal(0, Write(cluster, [1]));
-            Assert.False(cluster.Clients[0].CarriesBulk);
             cluster.Speaks[replica] = ProtocolVersion.Latest;
             cluster.Restart(replica);
             for (int i = 0; i < 3; i++)
@@ -136,7 +135,6 @@ public sealed class BulkRequestTests
             }
         }
         Assert.Equal(0, Write(cluster, [1]));
-        Assert.True(cluster.Clients[0].CarriesBulk);
         Assert.Equal(1, Write(cluster));
     }
 

@@ -49,6 +49,8 @@ internal sealed class InMemoryCluster : IDisposable
                     false, []))],
             ServiceStateBytes = 1 << 20,
             SlotsPerClient = 8,
+            // So that tests can choose any protocol version.
+            Generation = 0,
         };
         Config = adjust?.Invoke(config) ?? config;
         Assert.Null(Config.FirstProblem());
@@ -116,6 +118,24 @@ internal sealed class InMemoryCluster : IDisposable
         Assert.Null(Replicas[i].RestoreLog());
         Ended.Remove(i);
         Replicas[i].Start(Now);
+    }
+
+    /// <summary>
+    /// Restarts the running replicas and client 0 with this generation's build. The other clients keep the earlier one.
+    /// </summary>
+    public void Upgrade()
+    {
+        Config = Config with { Generation = ProtocolVersion.Generation };
+        Array.Fill(Speaks, ProtocolVersion.Latest);
+        foreach (int replica in Enumerable.Range(0, Config.N).Except(Ended).ToArray())
+        {
+            Restart(replica);
+        }
+        ClientId id = Config.Clients[0].Id;
+        Results[0].Client = Clients[0] =
+            new BftClient(id, Config, new Port(this, id.Value), new TestEntropy(99), ExchangeOf(0), Results[0]);
+        Clients[0].Start(Now);
+        Run();
     }
 
     /// <summary>A replica has lost its log, and is non-voting.</summary>

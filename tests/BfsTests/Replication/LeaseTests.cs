@@ -368,13 +368,11 @@ public sealed class LeaseTests
         Assert.InRange(unannounced, 50, 150);
     }
 
-    [Theory]
-    [InlineData(7, true)]
-    [InlineData(8, false)]
-    public void Waivers_exclude_signals_and_replicas_of_an_earlier_version(int version, bool mayWaive)
+    [Fact]
+    public void Waivers_exclude_signals()
     {
-        using InMemoryCluster cluster = NewWaivingCluster(version);
-        cluster.Clients[0].Lease.MayWaive = _ => mayWaive;
+        using InMemoryCluster cluster = NewWaivingCluster();
+        cluster.Clients[0].Lease.MayWaive = _ => false;
         Assert.Equal(0, Contend(cluster, 1));
         Keep(cluster, 1);
     }
@@ -384,7 +382,7 @@ public sealed class LeaseTests
     public void A_late_grant_that_honors_an_ended_waiver_is_no_promise()
     {
         (long asked, long number) = (0, 0);
-        ClientLease lease = new(n: 1, quorum: 1, (_, askedMicros, _, _, _) => asked = askedMicros, () => true)
+        ClientLease lease = new(n: 1, quorum: 1, (_, askedMicros, _, _, _) => asked = askedMicros)
         {
             MayWaive = _ => true,
         };
@@ -414,9 +412,9 @@ public sealed class LeaseTests
         }
     }
 
-    private static InMemoryCluster NewWaivingCluster(int version = 8)
+    private static InMemoryCluster NewWaivingCluster()
     {
-        InMemoryCluster cluster = NewCluster(config => config with { FirstVersion = version }, speaks: version);
+        InMemoryCluster cluster = NewCluster(config => config with { FirstVersion = 8 }, speaks: 8);
         cluster.Clients[0].Lease.MayWaive = _ => true;
         Assert.NotNull(cluster.Invoke(Change(9)));
         return cluster;

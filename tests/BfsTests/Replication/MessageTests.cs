@@ -150,21 +150,21 @@ public sealed class MessageTests
 
     public static TheoryData<string, byte[], string> Golden() => new()
     {
-        { "request", NewRequest(), "c3dcbcb63c5229cf" },
-        { "long request", NewLongRequest(), "e9100753d5a90610" },
-        { "signed request", NewSignedRequest(), "37acb66bd1db0a24" },
+        { "request", NewRequest(), "f99b6df3150b81d7" },
+        { "long request", NewLongRequest(), "11c65069e79a329d" },
+        { "signed request", NewSignedRequest(), "d9c1c4c0deb80472" },
         { "must sign", Written(Reply.HeaderBytes + 8, b =>
             Reply.Write(b, MessageFormat.Macs(N), ReplyFlags.MustSign, new View(5), 9, 10,
             new ClientId(1024), 1, new ReplicaId(2), D, default, default)), "d7c1bccdc9a6f911" },
         { "relay", Written(Relay.SizeFor(Request.SizeFor(5, MessageFormat.Macs(N))), b =>
-            Relay.Write(b, new ReplicaId(2), NewRequest())), "143d382f45f09f77" },
+            Relay.Write(b, new ReplicaId(2), NewRequest())), "4f1f2733c478ed3b" },
         { "reply", Written(Reply.HeaderBytes + 6 + 8, b =>
             Reply.Write(b, MessageFormat.Macs(N), ReplyFlags.Tentative, new View(5), 9, 10,
             new ClientId(1024), 1, new ReplicaId(2), D, default, "result"u8)), "5a960044da864053" },
         { "digest reply", Written(Reply.HeaderBytes + 8, b =>
             Reply.Write(b, MessageFormat.Macs(N), ReplyFlags.DigestOnly, new View(5), 9, 10,
             new ClientId(1024), 1, new ReplicaId(2), D, new SeqNum(300), "result"u8)), "c3425dc9441cf6e6" },
-        { "pre-prepare", NewPrePrepare(), "46e56bda078beeb4" },
+        { "pre-prepare", NewPrePrepare(), "e6a2877a4681cb65" },
         { "pre-prepare anew", Written(PrePrepare.SizeFor(0, MessageFormat.Macs(N)), b =>
             PrePrepare.WriteHeader(b, MessageFormat.Macs(N), new View(6), new SeqNum(77), 5, default, 0,
             new ReplicaId(2), 0, PrePrepareFlags.Anew)), "14daf11779a680fa" },
@@ -182,7 +182,7 @@ public sealed class MessageTests
             "53bbfa65ef8162a3" },
         { "status", NewStatus(), "97c6651a5f56d05f" },
         { "new-key", Written(NewKey.SizeFor(N), b => NewKey.WriteHeader(b, N, 1024, 12, 11, new byte[65])),
-            "2fb18f0195ad2e43" },
+            "2521baa17bccf042" },
         { "key-request", Written(KeyRequest.SizeBytes, b => KeyRequest.Write(b, 2, 99)), "c4b088a47f22be3a" },
         { "view-change", NewViewChange(), "4c9f22dbedf676ec" },
         { "view-change-ack", Written(ViewChangeAck.SizeFor(MessageFormat.Macs(N)), b =>
@@ -192,7 +192,7 @@ public sealed class MessageTests
         { "status-pending", Written(StatusPending.SizeFor(1, MessageFormat.Macs(N)), b =>
             StatusPending.Write(b, MessageFormat.Macs(N), new View(3), new SeqNum(128),
             new ReplicaId(1), true, 0b1011, [(new SeqNum(129), D)])), "0dc56d19f1eea395" },
-        { "batch", NewBatch(), "994cd955c3892c14" },
+        { "batch", NewBatch(), "3adbffc73398c4ff" },
         { "fetch", Written(Fetch.TotalBytes, b =>
             Fetch.Write(b, new SeqNum(256), 2, 77, 0x8000000000000001, new ReplicaId(3))), "2fc988ce3fcd0011" },
         { "meta-data", NewMetaData(), "4cb613112a817fbd" },

@@ -12,7 +12,8 @@ namespace BfsTests.Rescue;
 /// <summary>Three replicas' disks are destroyed; the fourth's directory gives back every synced file.</summary>
 public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture<SurvivorTests.Cluster>, IDisposable
 {
-    private const int Count = 12;
+    /// <summary>Four batches then follow the last checkpoint, which an idle replica may have saved.</summary>
+    private const int Count = 13;
 
     private readonly TempDirectory _directory = new();
 

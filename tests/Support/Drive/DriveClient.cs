@@ -86,6 +86,11 @@ internal sealed class DriveClient(TestDrive drive, ClientId id) : IRpcInvoker, I
         CallToken? call = null, Delivery delivery = Delivery.Normal)
     {
         Sending?.Invoke(operation);
+        if (drive.Version < 10 && (FileOp)operation.Span[0] == FileOp.SetKeyring)
+        {
+            // As a mount of 1.2.0 sent it, for tests that need a drive which that release has left.
+            operation = operation[..^KeyringLayout.SignatureBytes];
+        }
         bool durable = delivery.HasFlag(Delivery.Durable);
         Invocation invocation = new(() => Execute(operation.Span, readOnly, durable));
         if (IsCutOff || (IsCongested && !delivery.HasFlag(Delivery.Priority)))

@@ -4,10 +4,7 @@ using BfsCore.Replication;
 
 namespace BfsCore.Hosting.Net;
 
-/// <summary>
-/// The channels of one process, to replicas and clients. A legacy peer, whose version knows no sealed packets, gets
-/// plain datagrams once it has sent some.
-/// </summary>
+/// <summary>The channels of one process, to replicas and clients.</summary>
 internal sealed class Channels : IDisposable
 {
     private const long FirstProbeMicros = 30_000;
@@ -16,15 +13,8 @@ internal sealed class Channels : IDisposable
     /// <summary>How long a replica is silent before its next address is tried: at first, and later.</summary>
     private const long FirstFailoverMicros = 400_000, FailoverMicros = 1_800_000;
 
-    /// <summary>Answers to plain member queries per period: anybody can send those in a peer's name.</summary>
-    private const int PlainQueries = 32;
-    private const long PlainQueryMicros = 100_000;
-
     /// <summary>After so many unanswered probes a client counts as gone.</summary>
     private const int MaxClientProbes = 6;
-
-    /// <summary>A replica that answers so many status queries, and no sealed packet, is a legacy peer.</summary>
-    private const int LegacyAnswers = 3;
 
     private readonly ClusterConfig _config;
     private readonly UdpSocket _socket;
@@ -35,20 +25,17 @@ internal sealed class Channels : IDisposable
     private readonly Stack<PacketBody> _spare = new();
     private readonly BulkActivity _bulk = new();
     private readonly byte[] _contents = new byte[UdpSocket.MaxDatagramBytes];
-    private readonly byte[] _query = new byte[MonitorProtocol.QueryBytes];
     private readonly int _receiveWindow;
     private readonly MemberEnvelope? _envelope;
-    private readonly AnswerBudget _plainQueries = new(1, PlainQueries, PlainQueries, PlainQueryMicros);
     private byte[] _newKey = [];
 
-    /// <summary>How the message came that is being handled: its answer goes the same way.</summary>
-    private (Peer? Through, bool InEnvelope) _handling;
+    /// <summary>The message that is being handled came in an envelope, so its sender may be answered in one.</summary>
+    private bool _handlesEnvelope;
 
     public Channels(ClusterConfig config, UdpSocket socket, int receiveWindow)
     {
         (_config, _socket, _receiveWindow) = (config, socket, receiveWindow);
         _peers = new Peer?[config.PrincipalCount];
-        MonitorProtocol.WriteQuery(_query, nonce: 0);
         _envelope = MemberEnvelope.IsWanted(config) ? new MemberEnvelope(config.EnvelopeSecret) : null;
     }
 
@@ -58,18 +45,22 @@ internal sealed class Channels : IDisposable
     /// <summary>Called when a replica's packets come from another address than before.</summary>
     public Action<int, SocketAddress>? HeardAt { get; init; }
 
-    /// <summary>Whether plain member queries of strangers are answered now; by default never.</summary>
-    public Func<bool>? AnswersInPlain { get; set; }
+    /// <summary>
+    /// Whether a cluster's parties use channels. All must decide alike, so this does not depend on what names resolve
+    /// to here.
+    /// </summary>
+    /// <param name="betweenMachines">Even if all replicas are on loopback: for tests.</param>
+    public static bool AreUsed(ClusterConfig config, bool betweenMachines = false)
+    {
+        bool isLocal = !betweenMachines && config.Replicas.All(r => ReplicaAddresses.IsLoopback(r.Host));
+        bool multicastsInPlain = config.Encryption == Encryption.Never && config.MulticastGroup is not null;
+        return config.Mode != ClusterMode.NoRep
+            && (config.Encryption == Encryption.Always || !(isLocal || multicastsInPlain));
+    }
 
     private sealed class Peer(Channel channel)
     {
         public readonly Channel Channel = channel;
-
-        /// <summary>Its version knows no sealed packets.</summary>
-        public bool IsLegacy;
-
-        /// <summary>Whether it was pinged as a legacy peer since the last new key.</summary>
-        public bool WasRetested;
 
         /// <summary>Of a client's counters: see <see cref="ClientCounters"/>.</summary>
         public ulong Mark;
@@ -78,15 +69,13 @@ internal sealed class Channels : IDisposable
 
         /// <summary>The address that a replica's <see cref="Channel.Source"/> stands for.</summary>
         public SocketAddress? Listed;
-        public int Answers;
         public int Probes;
         public long ProbeMicros;
 
         /// <summary>When its next address is tried; zero unless a probe is unanswered.</summary>
         public long FailoverMicros;
 
-        public bool NeedsProbe =>
-            !IsLegacy && (!Channel.IsEstablished || Channel.IsUnresponsive || !Channel.KnowsOwnKey);
+        public bool NeedsProbe => !Channel.IsEstablished || Channel.IsUnresponsive || !Channel.KnowsOwnKey;
 
         public void Place(SocketAddress? address, SourceAddress source) =>
             (Channel.Address, Listed, Channel.Source, LastSource) = (address, address, source, source);
@@ -149,9 +138,7 @@ internal sealed class Channels : IDisposable
             Bind(self, principal, former.Channel.Address, former.Channel.Source);
             _peers[place]!.Mark = ClientCounters.MarkOf(counter);
         }
-        Peer peer = _peers[place]!;
-        peer.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
-        peer.WasRetested = false;
+        _peers[place]!.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
     }
 
     /// <summary>Notes a message for all replicas: a NEW-KEY is retransmitted to those that may lack it.</summary>
@@ -172,12 +159,12 @@ internal sealed class Channels : IDisposable
         Peer? peer = _peers[_config.PlaceOf(principal)];
         if (_envelope is not null && MemberEnvelope.Carries(message))
         {
-            SendMembership(peer, message);
+            // Not through the channel, which may have no keys yet.
+            if (peer?.Channel.Address is { } address)
+            {
+                _envelope.Seal(_socket.Reserve(address, MemberEnvelope.SizeBytes), message);
+            }
             return true;
-        }
-        if (peer is { IsLegacy: true })
-        {
-            return false;
         }
         bool brings = BringsKeys(MessageHeader.TagOf(message));
         if (peer is not null && (!brings || peer.Channel.IsEstablished))
@@ -187,41 +174,17 @@ internal sealed class Channels : IDisposable
         return !brings;
     }
 
-    /// <summary>In an envelope, as there may be no keys yet, and through the channel, for earlier releases.</summary>
-    private void SendMembership(Peer? peer, ReadOnlySpan<byte> message)
-    {
-        if (peer is { IsLegacy: false, Channel.Address: { } address })
-        {
-            _envelope!.Seal(_socket.Reserve(address, MemberEnvelope.SizeBytes), message);
-            peer.Channel.Send(message, WaitSet.ClockMicros);
-        }
-    }
-
     /// <summary>Answers the message that is being handled; false if the answer has to go in a plain datagram.</summary>
-    public bool Answer(SocketAddress address, SourceAddress source, ReadOnlySpan<byte> message)
+    public bool Answer(SocketAddress address, ReadOnlySpan<byte> message)
     {
         if (_envelope is null || !MemberEnvelope.Carries(message))
         {
             return false;
         }
-        if (_handling.InEnvelope)
+        // A plain query may be a stranger's, and gets no answer.
+        if (_handlesEnvelope)
         {
             _envelope.Seal(_socket.Reserve(address, MemberEnvelope.SizeBytes), message);
-            return true;
-        }
-        if (_handling.Through is { } asker)
-        {
-            asker.Channel.Send(message, WaitSet.ClockMicros);
-            return true;
-        }
-        // A plain query: from a member of an earlier release, which can read its channel, or from a stranger.
-        if (Array.Find(_present, p => !p.IsLegacy && p.LastSource == source) is not { } peer)
-        {
-            return AnswersInPlain?.Invoke() != true;
-        }
-        if (_plainQueries.TrySpend(new ReplicaId(0), 1, WaitSet.ClockMicros))
-        {
-            peer.Channel.Send(message, WaitSet.ClockMicros);
         }
         return true;
     }
@@ -232,23 +195,14 @@ internal sealed class Channels : IDisposable
 
     public Channel? To(int principal) => _peers[_config.PlaceOf(principal)]?.Channel;
 
-    public void OnPlain(ReadOnlySpan<byte> message, SourceAddress source)
-    {
-        if (_config.Encryption == Encryption.Always || !MessageHeader.TryReadTag(message, out MessageTag tag)
-            || BringsKeys(tag)
-            || Array.Find(_present, p => p.Channel.Source == source) is not { Channel.IsEstablished: false } peer)
-        {
-            return;
-        }
-        peer.IsLegacy |= !MonitorProtocol.IsMonitor(message) || ++peer.Answers == LegacyAnswers;
-    }
-
     /// <summary>Opens a sealed packet and hands on the messages that it completes.</summary>
     public void Receive(ReadOnlySpan<byte> packet, SourceAddress source, AddressBook addresses, IMessageHandler handler)
     {
         if (_envelope is not null && _envelope.TryOpen(packet, out ReadOnlySpan<byte> enclosed))
         {
-            Deliver(enclosed, source, through: null, handler);
+            _handlesEnvelope = true;
+            handler.Receive(enclosed, source);
+            _handlesEnvelope = false;
             return;
         }
         int place = _config.PlaceOf(SealedPacket.Sender(packet));
@@ -271,27 +225,19 @@ internal sealed class Channels : IDisposable
             ReadOnlySpan<byte> whole = peer.Channel.Assemble(contents);
             if (whole.Length > 0)
             {
-                Deliver(whole, peer.Channel.Source, peer, handler);
+                handler.Receive(whole, peer.Channel.Source);
             }
             return;
         }
         while (Bundle.TryTake(ref contents, out ReadOnlySpan<byte> message))
         {
-            Deliver(message, peer.Channel.Source, peer, handler);
+            handler.Receive(message, peer.Channel.Source);
         }
-    }
-
-    /// <param name="through">Null: the message came in an envelope.</param>
-    private void Deliver(ReadOnlySpan<byte> message, SourceAddress source, Peer? through, IMessageHandler handler)
-    {
-        _handling = (through, InEnvelope: through is null);
-        handler.Receive(message, source);
-        _handling = default;
     }
 
     private void OnHeard(Peer peer, SourceAddress source, AddressBook addresses)
     {
-        (peer.IsLegacy, peer.Probes, peer.FailoverMicros) = (false, 0, 0);
+        (peer.Probes, peer.FailoverMicros) = (0, 0);
         if (peer.LastSource != source && peer.Channel.Address is not null)
         {
             // It has moved to another network.
@@ -323,12 +269,6 @@ internal sealed class Channels : IDisposable
             {
                 Probe(peer, now);
             }
-            else if (peer is { IsLegacy: true, WasRetested: false })
-            {
-                // It may only have lacked a key. Each side's plain messages would then keep the other in its mistake.
-                peer.WasRetested = true;
-                peer.Channel.Ping(_socket, _receiveWindow, now);
-            }
         }
         for (bool more = true; more;)
         {
@@ -355,16 +295,10 @@ internal sealed class Channels : IDisposable
             return;
         }
         peer.ProbeMicros = now + (FirstProbeMicros << Math.Min(peer.Probes, MaxDoublings));
-        if (peer.Probes++ > 0 && isReplica && peer.Channel.Address is { } address)
+        if (peer.Probes++ > 0 && isReplica && peer.Channel is { Address: { } address, KnowsOwnKey: false }
+            && _newKey.Length > 0)
         {
-            if (!peer.Channel.KnowsOwnKey && _newKey.Length > 0)
-            {
-                _socket.Queue(address, default, _newKey);
-            }
-            if (!peer.Channel.IsEstablished && peer.Probes > LegacyAnswers)
-            {
-                _socket.Queue(address, default, _query);
-            }
+            _socket.Queue(address, default, _newKey);
         }
         peer.Channel.Ping(_socket, _receiveWindow, now);
     }

@@ -7,8 +7,6 @@ internal enum AckRequest : byte
 {
     None = 0,
     Soon = 1,
-
-    /// <summary>Earlier versions read this as <see cref="Soon"/>.</summary>
     AtOnce = 3,
 }
 

@@ -32,6 +32,10 @@ internal static class ReplicaAddresses
         return [.. ordered.Distinct()];
     }
 
+    /// <summary>Whether the host is loopback, without asking the resolver.</summary>
+    public static bool IsLoopback(string host) => host.Equals("localhost", StringComparison.OrdinalIgnoreCase)
+        || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
+
     public static bool IsWildcard(IPAddress address) =>
         address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
 

@@ -57,7 +57,7 @@ public sealed class StateConfigTests : IDisposable
         [
             (_config with { OwnerUid = 7 }, "ownerUid is 7, but the state was made with 0"),
             (_config with { OwnerGid = 7 }, "ownerGid is 7, but the state was made with 0"),
-            (_config with { FirstVersion = 8 }, "firstVersion is 8, but the state was made with none"),
+            (_config with { FirstVersion = 8 }, "firstVersion is 8, but the state was made with 10"),
             (_config with { SharedRoot = true }, "sharedRoot is true, but the state was made with none"),
             (_config with { Data = DataLayout.Coded }, "data is coded, but the state was made with none"),
             (_config with { LogSize = 512 }, "logSize is 512, but the state was made with 256"),
