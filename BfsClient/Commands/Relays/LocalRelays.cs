@@ -7,7 +7,7 @@ namespace BfsClient.Commands.Relays;
 /// <summary>Reads the statistics of this machine's relays, without touching their mount points.</summary>
 internal static class LocalRelays
 {
-    /// <summary>Leaves out relays of earlier releases, of other users, and those that do not answer in time.</summary>
+    /// <summary>Leaves out relays of other users, and those that do not answer in time.</summary>
     public static async Task<IReadOnlyList<RelaySnapshot>> SnapshotsAsync(ClusterDirectory directory,
         ClusterConfig config, TimeSpan timeout)
     {

@@ -68,7 +68,7 @@ internal static class MountFinder
         string advice = named is not null
             ? "if it has died, mount again; if another user mounted the drive, run this as that user or as root"
             : "name the drive's cluster with --cluster";
-        // By device, a bind mount is found too. Earlier releases do not record it.
+        // By device, a bind mount is found too. A relay records it only just after mounting.
         return relays.FirstOrDefault(relay => relay.Device == entry.Device)
             ?? relays.FirstOrDefault(relay => relay.MountPoint == mountPoint)
             ?? throw new CommandException($"no relay of the cluster in {directory.Path} serves {mountPoint}: {advice}");

@@ -45,7 +45,7 @@ internal sealed record DriveMount(RunningRelay Relay, string Top)
         {
             if (MountTable.Find([table[i]], relay.MountPoint) is { } entry)
             {
-                // Earlier releases record no device.
+                // A relay records its device only just after mounting.
                 return table[i].Split(' ')[3] == "/" && (relay.Device.Length > 0 ? entry.Device == relay.Device
                     : entry.FileSystemType is FuseMount.TypeName or "fuse");
             }

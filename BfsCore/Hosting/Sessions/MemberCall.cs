@@ -15,9 +15,8 @@ internal readonly record struct MemberCall(byte[]? Ticket, ulong Id, byte[]? Con
 /// <summary>A mount's word that it runs, or that it has ended.</summary>
 /// <param name="KeyCounter">Of its last NEW-KEY. With <paramref name="Serial"/>, it orders a client's beacons.</param>
 /// <param name="Snapshot">The name of the snapshot, if it shows only one.</param>
-/// <param name="Version">The latest protocol version of its build.</param>
 internal sealed record Beacon(ulong KeyCounter, ulong Serial, bool IsMounted, string? Host, string? MountPoint,
-    string? Snapshot = null, int Version = 0)
+    string? Snapshot = null)
 {
     public Beacon Bounded() => this with
     {

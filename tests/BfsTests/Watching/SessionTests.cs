@@ -95,17 +95,6 @@ public sealed class SessionTests
     }
 
     [Fact]
-    public void A_mounts_version_is_not_public_and_one_liar_cannot_raise_it()
-    {
-        var presence = new ClientPresence([s_first], _ => 0);
-        presence.NoteBeacon(s_first, new Beacon(1, 1, IsMounted: true, "attic", "/drive", Version: 9), "::1", 0);
-        Assert.Equal(0, presence.AddTo([], withPlaces: false, 0)[0].Version);
-        SessionReport current = Carry(new(presence.AddTo([], withPlaces: false, 0, withVersions: true), []));
-        Assert.Equal(9, DriveSessions.Merge([current, current, s_truth], Quorums.Byzantine(1))!.Clients[0].Version);
-        Assert.Equal(0, DriveSessions.Merge([current, s_truth, s_truth], Quorums.Byzantine(1))!.Clients[0].Version);
-    }
-
-    [Fact]
     public void The_longest_reports_have_a_size_that_an_asker_accepts()
     {
         const int most = int.MaxValue;
