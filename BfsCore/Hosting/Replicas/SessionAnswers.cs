@@ -51,7 +51,7 @@ internal sealed class SessionAnswers
         calls.On(SessionQuery.Sessions, (_, _) => PublicReport());
         // An administrator's key gives no right to see the names of files.
         calls.On(SessionQuery.MemberSessions, (call, _) => MemberReport(call, Topic.MemberSessions,
-            principal => Sessions(forMember: principal >= 0, ClientOf(principal), hasTicket: true)));
+            principal => Sessions(forMember: principal >= 0, ClientOf(principal))));
         calls.On(SessionQuery.Snapshots, (call, _) => MemberReport(call, Topic.Snapshots,
             principal => Snapshots(ClientOf(principal))));
         calls.On(SessionQuery.Beacon, (call, source) =>
@@ -123,10 +123,10 @@ internal sealed class SessionAnswers
         return answer;
     }
 
-    private SessionReport? Sessions(bool forMember, ClientInfo? asker, bool hasTicket = false)
+    private SessionReport? Sessions(bool forMember, ClientInfo? asker)
     {
         SessionReport held = _service?.ReadSessions(forMember, asker) ?? new SessionReport([], []);
-        IEnumerable<ClientSession> sessions = _presence.AddTo(held.Clients, forMember, NowMicros, hasTicket)
+        IEnumerable<ClientSession> sessions = _presence.AddTo(held.Clients, forMember, NowMicros)
             .Where(session => asker is not { IsConfined: true }
                 || _replica.MembersInForce.FindClient(session.Client)?.KeyOwner == asker.KeyOwner);
         return (held with { Clients = [.. sessions] }).Bounded(_config);

@@ -109,7 +109,6 @@ public sealed class SessionTests
             DelegatedChanges = most,
             Recalls = most,
             Orphans = most,
-            Version = most,
         };
         ClientSession client = bare with { Address = text, Host = text, MountPoint = text };
         var held = new SessionLock(s_first, uint.MaxValue, text, true, true, ulong.MaxValue, ulong.MaxValue);
