@@ -10,7 +10,7 @@ if (args is [SuccessionOrder.Verb, var order])
 {
     return SuccessionProgram.Run(order);
 }
-return ReplicaProgram.Run(args, new ServiceDefinition(Name: null, config => new FileService(config))
+return ReplicaProgram.Run(args, new ServiceDefinition(Name: null, config => new DriveService(config))
 {
     DescribePages = (region, start, pages) =>
         [.. PageOwners.Describe(region, start, pages).Select(owner => owner.ToString())],

@@ -42,7 +42,7 @@ internal sealed class DriveConversion(SuccessionOrder order, RescuedState old, P
         first.Replies.ContinueFrom(old.Drive.Time);
         // Record the size in the state, for a rescue that finds neither state.meta nor a cluster file.
         first.Replies.GrownBytes = config.ServiceStateBytes;
-        var service = new FileService(config);
+        var service = new DriveService(config);
         service.Open(first.Region);
         EndSessions(service, first);
         service.Volume.Keyrings.Inherit();
@@ -79,7 +79,7 @@ internal sealed class DriveConversion(SuccessionOrder order, RescuedState old, P
         return ClusterFounder.Describe(plan, static _ => [], static _ => []);
     }
 
-    private void EndSessions(FileService service, FirstState state)
+    private void EndSessions(DriveService service, FirstState state)
     {
         progress.Begin("ending the old sessions");
         var context = new ExecutionContext(default, old.Drive.Time.Logical, ReadOnly: false)

@@ -222,7 +222,7 @@ internal sealed class BenchCluster : IDisposable
 
     private static IService NewService(string name, ClusterConfig config) => name switch
     {
-        FileServiceName => new FileService(config),
+        FileServiceName => new DriveService(config),
         "pages" => new PageService(),
         SharedService.Name => new SharedService(),
         _ => new NullService(),

@@ -87,7 +87,7 @@ internal sealed class SequentialFiles(string name, int megabytes, bool once) : I
             drop();
             Read("cold-read", file, place, results);
         }
-        if (isLast && place.Owner is BfsDrive { HasChunks: true } drive)
+        if (isLast && place.Owner is BfsMount { HasChunks: true } drive)
         {
             ReadWithFaults(drive, file, place, results);
         }
@@ -107,7 +107,7 @@ internal sealed class SequentialFiles(string name, int megabytes, bool once) : I
     }
 
     /// <summary>Each rate includes the time that the mount takes to notice the fault.</summary>
-    private void ReadWithFaults(BfsDrive drive, LargeFile file, Place place, Results results)
+    private void ReadWithFaults(BfsMount drive, LargeFile file, Place place, Results results)
     {
         drive.Bfs("fault", "lie", Faulty, "fragments");
         drive.DropServerCaches!();

@@ -35,7 +35,7 @@ internal static class SustainedWrite
     {
         int megabytes = settings.Megabytes ?? (settings.Quick ? QuickMegabytes : UsualMegabytes);
         long driveBytes = (megabytes + (megabytes / 16L) + SpareMegabytes) << 20;
-        using var drive = new BfsDrive(system, [], change: null) { SizeBytes = driveBytes, Data = data };
+        using var drive = new BfsMount(system, [], change: null) { SizeBytes = driveBytes, Data = data };
         long diskBytes = (data == DataLayout.Coded ? CodedCopies : Replicas) * driveBytes;
         if ((new DriveInfo(Path.GetTempPath()).AvailableFreeSpace < diskBytes
             ? $"it needs {diskBytes >> 30} GiB in {Path.GetTempPath()}; see --megabytes"
@@ -53,7 +53,7 @@ internal static class SustainedWrite
         });
     }
 
-    private static void Measure(BfsDrive drive, int megabytes, int early, Results results)
+    private static void Measure(BfsMount drive, int megabytes, int early, Results results)
     {
         string root = drive.Start();
         (string large, string small) = (Path.Combine(root, "large"), Path.Combine(root, "small"));
@@ -119,14 +119,14 @@ internal static class SustainedWrite
         return seconds;
     }
 
-    private static long ViewChanges(BfsDrive drive)
+    private static long ViewChanges(BfsMount drive)
     {
         using var status = JsonDocument.Parse(drive.Bfs("status", "--json"));
         return DriveOverHosts.ViewChangesIn(status.RootElement);
     }
 
     /// <summary>Those that began, from the replicas' logs: the status shows only one in progress.</summary>
-    private static int StateTransfers(BfsDrive drive) => Directory.GetDirectories(drive.Home, "replica-*")
+    private static int StateTransfers(BfsMount drive) => Directory.GetDirectories(drive.Home, "replica-*")
         .SelectMany(replica => Directory.GetFiles(replica, "*.log")).SelectMany(File.ReadLines)
         .Count(line => line.Contains("state transfer: fetching checkpoint", StringComparison.Ordinal));
 }

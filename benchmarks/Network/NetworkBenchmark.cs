@@ -61,7 +61,7 @@ internal static class NetworkBenchmark
             },
         ],
         settings.Runs ?? 1, settings, results,
-        [.. Layouts(quality: null), new BfsDrive(SystemNames.BfsLoopback, [], change: null)]);
+        [.. Layouts(quality: null), new BfsMount(SystemNames.BfsLoopback, [], change: null)]);
 
     private static void RunUplink(BenchmarkSettings settings, Results results) => FileBenchmark.Run(Uplink,
         [new SlowUplink(settings.Megabytes ?? (UplinkMegabytes / (settings.Quick ? 4 : 1)))], settings.Runs ?? 1,

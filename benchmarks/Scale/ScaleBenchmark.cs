@@ -35,7 +35,7 @@ internal sealed class ScaleBenchmark(BenchmarkSettings settings, Results results
     private void Run()
     {
         RequireSpace();
-        if (BfsDrive.WhyNot(Project.BfsProgram) is { } obstacle)
+        if (BfsMount.WhyNot(Project.BfsProgram) is { } obstacle)
         {
             throw new BenchException(obstacle);
         }
@@ -52,7 +52,7 @@ internal sealed class ScaleBenchmark(BenchmarkSettings settings, Results results
         results.Keep();
         if (settings.Includes(Names))
         {
-            OnDrive(FileTree.DriveBytes(_sizes.Names) + BfsDrive.UsualBytes, MeasureNames);
+            OnDrive(FileTree.DriveBytes(_sizes.Names) + BfsMount.UsualBytes, MeasureNames);
         }
     }
 

@@ -34,7 +34,7 @@ internal sealed class ScaleDrive : IDisposable
         try
         {
             Bfs("cluster", "init", "--size", $"{sizeBytes >> 20}M");
-            Config = BfsDrive.Configure(Cluster.Path, config => config with { WatchdogSeconds = 0, Data = data });
+            Config = BfsMount.Configure(Cluster.Path, config => config with { WatchdogSeconds = 0, Data = data });
         }
         catch
         {
@@ -63,7 +63,7 @@ internal sealed class ScaleDrive : IDisposable
 
     public ProcessStartInfo Command(params string[] arguments)
     {
-        ProcessStartInfo start = BfsDrive.CommandFor(Cluster.Path, Project.BfsProgram, arguments);
+        ProcessStartInfo start = BfsMount.CommandFor(Cluster.Path, Project.BfsProgram, arguments);
         // Killed processes would leave the runtime's diagnostic pipes in the temporary directory.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         return start;

@@ -23,7 +23,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
     public static void Run(BenchmarkSettings settings, Results results)
     {
         var benchmark = new ClientsBenchmark(settings, results);
-        if ((BfsDrive.WhyNot(Project.BfsProgram) ?? new PostMarkProgram(benchmark._size).WhyNot()
+        if ((BfsMount.WhyNot(Project.BfsProgram) ?? new PostMarkProgram(benchmark._size).WhyNot()
             ?? Needs.That(Environment.IsPrivilegedProcess, "only root sets quotas")) is { } obstacle)
         {
             throw new BenchException(obstacle);
@@ -39,7 +39,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
         }));
     }
 
-    private static BfsDrive Drive(int clients) => new(SystemNames.Bfs, ["--clients", $"{clients}"], change: null);
+    private static BfsMount Drive(int clients) => new(SystemNames.Bfs, ["--clients", $"{clients}"], change: null);
 
     private static string Make(string root, string name) =>
         Directory.CreateDirectory(Path.Combine(root, name)).FullName;
@@ -47,7 +47,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
     /// <summary>Each client has a mount and a directory of its own on one drive.</summary>
     private void CompareTerms()
     {
-        using BfsDrive drive = Drive(clients: 2);
+        using BfsMount drive = Drive(clients: 2);
         string root = drive.Start();
         (string Name, string Directory)[] places =
         [
@@ -74,7 +74,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
     private void AddIdleMounts()
     {
         int count = settings.Quick ? 10 : 100;
-        using BfsDrive crowded = Drive(1 + count), calm = Drive(clients: 2);
+        using BfsMount crowded = Drive(1 + count), calm = Drive(clients: 2);
         (string busy, string other) = (Make(crowded.Start(), "work"), Make(calm.Start(), "work"));
         calm.AddMount(1);
         for (int i = 1; i <= count; i++)
@@ -88,7 +88,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
         results.Keep();
     }
 
-    internal static void MeasureReplica(Results results, BfsDrive drive, string company)
+    internal static void MeasureReplica(Results results, BfsMount drive, string company)
     {
         int pid = ProcessLock.HolderOf(new ClusterDirectory(drive.Home).PidFile(new ReplicaId(1)))!.Value;
         TimeSpan period = TimeSpan.FromSeconds(15);
@@ -137,7 +137,7 @@ internal sealed class ClientsBenchmark(BenchmarkSettings settings, Results resul
             for (int round = 0; round < Rounds; round++)
             {
                 ProcessStartInfo read =
-                    BfsDrive.CommandFor(directory.Path, Project.BfsProgram, ["cluster", "fingerprint"]);
+                    BfsMount.CommandFor(directory.Path, Project.BfsProgram, ["cluster", "fingerprint"]);
                 results.Add($"clients-start-after-{departed}", SystemNames.Bfs, "s",
                     TreeWorkloads.Time(() => ChildProgram.Run(read)));
             }

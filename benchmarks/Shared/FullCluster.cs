@@ -20,7 +20,7 @@ internal sealed class FullCluster(BenchmarkSettings settings, Results results)
 
     public void Run()
     {
-        using var drive = new BfsDrive(SystemNames.Bfs, ["--clients", "1"], change: null);
+        using var drive = new BfsMount(SystemNames.Bfs, ["--clients", "1"], change: null);
         string root = drive.Start();
         ClusterDirectory[] machines = Register(drive);
         Add("list", "s", TreeWorkloads.Time(() => drive.Bfs("client", "list")));
@@ -30,7 +30,7 @@ internal sealed class FullCluster(BenchmarkSettings settings, Results results)
             foreach (ClusterDirectory machine in machines)
             {
                 mountPoints.Add(drive.MakeScratch($"drive{mountPoints.Count}"));
-                ChildProgram.Run(BfsDrive.CommandFor(machine.Path, Project.BfsProgram, ["mount", mountPoints[^1]]));
+                ChildProgram.Run(BfsMount.CommandFor(machine.Path, Project.BfsProgram, ["mount", mountPoints[^1]]));
                 YieldToReplicas(machine);
             }
             Thread.Sleep(ClientsBenchmark.IdleTime);
@@ -64,7 +64,7 @@ internal sealed class FullCluster(BenchmarkSettings settings, Results results)
 
     /// <summary>Does in this process what "bfs join" does, which would take a second for each machine.</summary>
     /// <returns>The directories of those that are to mount.</returns>
-    private ClusterDirectory[] Register(BfsDrive drive)
+    private ClusterDirectory[] Register(BfsMount drive)
     {
         var home = new ClusterDirectory(drive.Home);
         using KeySigner key = MemberInvitation.KeyOf(RandomNumberGenerator.GetBytes(Invitation.SecretBytes));

@@ -11,11 +11,11 @@ internal static class SnapshotBenchmark
     ];
 
     /// <summary>A drive without scheduled recoveries, as in all benchmarks.</summary>
-    public static BfsDrive NewDrive(Growth? content = null, long sizeBytes = 0) =>
+    public static BfsMount NewDrive(Growth? content = null, long sizeBytes = 0) =>
         new(SystemNames.Bfs, [], change: null)
         {
             Content = content,
-            SizeBytes = Math.Max(sizeBytes, BfsDrive.UsualBytes),
+            SizeBytes = Math.Max(sizeBytes, BfsMount.UsualBytes),
         };
 
     /// <summary>Measures each variant once. Odd runs reverse the order.</summary>
@@ -28,7 +28,7 @@ internal static class SnapshotBenchmark
     private static Action<BenchmarkSettings, Results> Part(string title, Func<SnapshotSizes, int> steps,
         Action<SnapshotSizes, Results, Action<string>> run) => (settings, results) =>
     {
-        if (BfsDrive.WhyNot(Project.BfsProgram) is { } obstacle)
+        if (BfsMount.WhyNot(Project.BfsProgram) is { } obstacle)
         {
             throw new BenchException($"{title}: {obstacle}");
         }

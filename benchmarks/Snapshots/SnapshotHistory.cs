@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 namespace BfsBench;
 
 /// <summary>Takes many snapshots of files that keep changing, reads them, and deletes them. Then it restores.</summary>
-internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Action<string> onDone, BfsDrive drive)
+internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Action<string> onDone, BfsMount drive)
 {
     private const string Small = "small", Large = "large";
     private const int BlockBytes = 4096;
@@ -23,7 +23,7 @@ internal sealed class SnapshotHistory(SnapshotSizes sizes, Results results, Acti
 
     public static void Run(SnapshotSizes sizes, Results results, Action<string> onDone)
     {
-        using BfsDrive drive = SnapshotBenchmark.NewDrive();
+        using BfsMount drive = SnapshotBenchmark.NewDrive();
         new SnapshotHistory(sizes, results, onDone, drive).Run();
     }
 

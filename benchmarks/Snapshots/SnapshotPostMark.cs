@@ -24,7 +24,7 @@ internal static class SnapshotPostMark
             results.Note(note);
             return;
         }
-        using BfsDrive drive = SnapshotBenchmark.NewDrive();
+        using BfsMount drive = SnapshotBenchmark.NewDrive();
         string directory = Directory.CreateDirectory(Path.Combine(drive.Start(), "postmark")).FullName;
         using var outside = new DriveClient(drive.Home);
         // The warm-up has snapshots too, so that .NET has compiled their code.

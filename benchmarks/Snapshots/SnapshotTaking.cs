@@ -14,8 +14,8 @@ internal static class SnapshotTaking
     public static void Run(SnapshotSizes sizes, Results results, Action<string> onDone)
     {
         long bytes = FileTree.DriveBytes(sizes.ManyFiles);
-        using BfsDrive fewer = SnapshotBenchmark.NewDrive(new Growth(SnapshotSizes.FewFiles), bytes);
-        using BfsDrive more = SnapshotBenchmark.NewDrive(new Growth(sizes.ManyFiles), bytes);
+        using BfsMount fewer = SnapshotBenchmark.NewDrive(new Growth(SnapshotSizes.FewFiles), bytes);
+        using BfsMount more = SnapshotBenchmark.NewDrive(new Growth(sizes.ManyFiles), bytes);
         var few = new Subject("few", fewer);
         onDone("a drive with few files");
         var many = new Subject("many", more);
@@ -45,11 +45,11 @@ internal static class SnapshotTaking
     /// <summary>A drive with a writer on one of its two mounts.</summary>
     private sealed class Subject
     {
-        private readonly BfsDrive _drive;
+        private readonly BfsMount _drive;
         private readonly SteadyWriter _writer;
         private int _taken;
 
-        public Subject(string name, BfsDrive drive)
+        public Subject(string name, BfsMount drive)
         {
             (Name, _drive, Own) = (name, drive, drive.Start());
             Other = drive.AddMount(1);

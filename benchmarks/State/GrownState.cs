@@ -35,7 +35,7 @@ internal static class GrownState
         string first = DirectoryOf(directory, 0);
         using (StateFile file = Open(directory, config, new ReplicaId(0)))
         {
-            var service = new FileService(config);
+            var service = new DriveService(config);
             StateRegion region =
                 file.State.Window(Replica.StateBytes(config) - config.ServiceStateBytes, config.ServiceStateBytes);
             service.Open(region);
@@ -58,7 +58,7 @@ internal static class GrownState
         System.IO.Directory.CreateDirectory(directory.Replica(new ReplicaId(id))).FullName;
 
     /// <summary>Writes everything into the first checkpoint, and saves that repeatedly to bound the memory.</summary>
-    private sealed class Filler(FileService service, StateFile file) : FileCaller
+    private sealed class Filler(DriveService service, StateFile file) : FileCaller
     {
         private long _time;
 

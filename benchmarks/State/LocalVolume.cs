@@ -15,14 +15,14 @@ internal sealed class LocalVolume : FileCaller, IDisposable
     private const int CheckpointPeriod = 128;
 
     private readonly PagedState _pages;
-    private readonly FileService _service;
+    private readonly DriveService _service;
     private long _number;
 
     public LocalVolume(long sizeBytes)
     {
         _pages = new PagedState(sizeBytes);
         var client = new ClientInfo(new ClientId(Limits.FirstClientId), "client", new byte[65], RootSquash: false, []);
-        _service = new FileService(new ClusterConfig { Replicas = [], Clients = [client] });
+        _service = new DriveService(new ClusterConfig { Replicas = [], Clients = [client] });
         _service.Open(_pages.Window(0, sizeBytes));
         _pages.AmendFirstCheckpoint();
     }

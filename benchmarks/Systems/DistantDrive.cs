@@ -27,7 +27,7 @@ internal sealed class DistantDrive(string name, string program, int? clients, Wi
 
     public HostNetwork? Network => _drive!.Network;
 
-    public string? WhyNot() => BfsDrive.WhyNot(program) ?? HostNetwork.WhyNot();
+    public string? WhyNot() => BfsMount.WhyNot(program) ?? HostNetwork.WhyNot();
 
     public string Start()
     {

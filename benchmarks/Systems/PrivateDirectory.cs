@@ -4,7 +4,7 @@ namespace BfsBench;
 /// <param name="name">One of <see cref="SystemNames.Private"/>.</param>
 internal sealed class PrivateDirectory(string name) : IFileSystemUnderTest
 {
-    private readonly BfsDrive _drive = new(name, [], change: null);
+    private readonly BfsMount _drive = new(name, [], change: null);
     private string? _stacked;
 
     public string Name => name;

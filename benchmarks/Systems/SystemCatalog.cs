@@ -26,17 +26,17 @@ internal static class SystemCatalog
     /// <param name="earlierRoot">A built copy of the project, to measure too.</param>
     public static IReadOnlyList<IFileSystemUnderTest> All(bool quick, string? earlierRoot = null) =>
     [
-        new BfsDrive(SystemNames.Bfs, [], change: null) { Data = DataLayout.Copies },
-        new BfsDrive(SystemNames.NoRep, ["--no-rep"], config => config),
-        new BfsDrive(SystemNames.BfsCoded, [], change: null) { Data = DataLayout.Coded },
-        new BfsDrive(SystemNames.BfsPages, [], change: null) { Data = DataLayout.Pages },
-        .. earlierRoot is null ? [] : (BfsDrive[])
+        new BfsMount(SystemNames.Bfs, [], change: null) { Data = DataLayout.Copies },
+        new BfsMount(SystemNames.NoRep, ["--no-rep"], config => config),
+        new BfsMount(SystemNames.BfsCoded, [], change: null) { Data = DataLayout.Coded },
+        new BfsMount(SystemNames.BfsPages, [], change: null) { Data = DataLayout.Pages },
+        .. earlierRoot is null ? [] : (BfsMount[])
             [new(SystemNames.BfsEarlier, [], change: null, program: Project.BfsProgramIn(earlierRoot))],
-        new BfsDrive(SystemNames.BfsNoRings, [], config => config with { WatchdogSeconds = 0 }, "nouring"),
-        new BfsDrive(SystemNames.BfsSync, [], config => config with { WatchdogSeconds = 0 }, mountOptions: "sync"),
-        new BfsDrive(SystemNames.BfsPr, [], config => config with { WatchdogSeconds = quick
+        new BfsMount(SystemNames.BfsNoRings, [], config => config with { WatchdogSeconds = 0 }, "nouring"),
+        new BfsMount(SystemNames.BfsSync, [], config => config with { WatchdogSeconds = 0 }, mountOptions: "sync"),
+        new BfsMount(SystemNames.BfsPr, [], config => config with { WatchdogSeconds = quick
             ? QuickWatchdogSeconds : WatchdogSeconds }),
-        new BfsDrive(SystemNames.BfsPk, ["--bft-pk"], config => config),
+        new BfsMount(SystemNames.BfsPk, ["--bft-pk"], config => config),
         new LocalDirectory(),
         new PassThroughDrive(),
         new GlusterVolume(),

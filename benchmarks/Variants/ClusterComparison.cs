@@ -78,7 +78,7 @@ internal sealed class ClusterComparison(IReadOnlyList<ClusterVariant> variants,
         }
         if (settings.EarlierRoot is { } root)
         {
-            yield return new BfsDrive(SystemNames.BfsEarlier, [], change: null, program: Project.BfsProgramIn(root));
+            yield return new BfsMount(SystemNames.BfsEarlier, [], change: null, program: Project.BfsProgramIn(root));
         }
     }
 }

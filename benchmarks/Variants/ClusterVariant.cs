@@ -11,7 +11,7 @@ internal sealed record ClusterVariant(string Name, FaultModel Faults = FaultMode
         new(ClusterMode.Bft, clients: 1, replicas: Faults == FaultModel.Crashes ? 3 : 4, change: Configure,
             tolerates: Faults, slowFlushes: HasSlowFlushes);
 
-    public BfsDrive NewDrive() =>
+    public BfsMount NewDrive() =>
         new(Name, ["--tolerate", Faults == FaultModel.Crashes ? "crashes" : "byzantine"], Configure)
         {
             HasSlowFlushes = HasSlowFlushes,

@@ -60,7 +60,7 @@ public sealed class GrownStateTests
             using StateFile file = GrownState.Open(directory, config, new ReplicaId(id));
             Assert.Equal(StateFileStatus.CleanStop, file.Status);
             roots.Add(file.State.CheckpointDigest(default));
-            var service = new FileService(config);
+            var service = new DriveService(config);
             service.Open(file.State.Window(Replica.StateBytes(config) - config.ServiceStateBytes,
                 config.ServiceStateBytes));
             check(new ReplicaCaller(service));
@@ -68,7 +68,7 @@ public sealed class GrownStateTests
         Assert.Single(roots);
     }
 
-    private sealed class ReplicaCaller(FileService service) : FileCaller
+    private sealed class ReplicaCaller(DriveService service) : FileCaller
     {
         protected override int Execute(ReadOnlySpan<byte> operation, Span<byte> result, bool readOnly) =>
             service.Execute(new ExecutionContext(new ClientId(Limits.FirstClientId), 1, readOnly), operation, result);

@@ -59,7 +59,7 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
             Output.Say($"dry run: nothing was changed. This machine would be member {change.Principal}");
             return null;
         }
-        if (Membership.PrincipalOf(known, KeyFiles.ReadPublic(_pending.MemberKey)) is not { } principal
+        if (MemberLookup.PrincipalOf(known, KeyFiles.ReadPublic(_pending.MemberKey)) is not { } principal
             || (change.Uses == 0 && principal != change.Principal))
         {
             throw new CommandException("this machine has been revoked or replaced meanwhile: ask for a new invitation");
@@ -89,7 +89,7 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
         {
             change = present.FindAcceptance(change.InvitationKey.Span);
         }
-        if (change is null || !Membership.IsCurrent(present, change)
+        if (change is null || !MemberLookup.IsCurrent(present, change)
             || !_installation.HasKey(change.Principal, change.PublicKey))
         {
             return null;

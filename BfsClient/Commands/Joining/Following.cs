@@ -51,7 +51,7 @@ internal sealed class Following(ClusterDirectory directory, ClusterConfig earlie
         foreach (string path in Directory.Exists(source.Keys) ? Directory.GetFiles(source.Keys, ClientKeys) : [])
         {
             if (PendingKeys.TryReadPublic(path) is { } key
-                && Membership.PrincipalOf(successor, key) is >= Limits.FirstClientId and int principal)
+                && MemberLookup.PrincipalOf(successor, key) is >= Limits.FirstClientId and int principal)
             {
                 kept.Add((path, new ClientId(principal)));
             }

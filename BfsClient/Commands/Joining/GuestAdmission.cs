@@ -15,7 +15,7 @@ internal sealed class GuestAdmission(ClusterDirectory working, MemberChange offe
 {
     /// <returns>The members that include this machine, perhaps from a run that was interrupted.</returns>
     public ClusterConfig Run() => new Registrar(working).Register(
-        members => PendingKeys.TryReadPublic(keyFile) is { } key && Membership.PrincipalOf(members, key) is not null,
+        members => PendingKeys.TryReadPublic(keyFile) is { } key && MemberLookup.PrincipalOf(members, key) is not null,
         RequestFor);
 
     public void DryRun()

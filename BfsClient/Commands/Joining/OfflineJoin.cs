@@ -25,7 +25,7 @@ internal sealed class OfflineJoin(ClusterDirectory directory)
 
     /// <summary>The member that this machine's unused key is; null if there is none.</summary>
     public int? PrincipalIn(ClusterConfig members) =>
-        PendingKeys.TryReadPublic(_pending.MemberKey) is { } key ? Membership.PrincipalOf(members, key) : null;
+        PendingKeys.TryReadPublic(_pending.MemberKey) is { } key ? MemberLookup.PrincipalOf(members, key) : null;
 
     /// <summary>Installs a cluster file, with the members/ beside it, and takes this machine's place in it.</summary>
     public void Join(ClusterConfig members, Placement placement)

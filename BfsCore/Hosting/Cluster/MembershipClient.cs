@@ -2,22 +2,6 @@ using System.Diagnostics;
 
 namespace BfsCore.Hosting;
 
-/// <summary>A membership change failed; the message says why, and what to do.</summary>
-public sealed class MembershipException : Exception
-{
-    public MembershipException() { }
-    public MembershipException(string message) : base(message) { }
-    public MembershipException(string message, Exception inner) : base(message, inner) { }
-
-    /// <summary>The change was sent and not refused: the replicas may yet execute it.</summary>
-    internal bool MayStillHappen { get; init; }
-
-    /// <summary>Null unless the change itself is refused.</summary>
-    internal RefusalReason? Reason { get; init; }
-
-    internal static MembershipException For(Refusal refusal) => new(refusal.Message) { Reason = refusal.Reason };
-}
-
 /// <summary>The administrator's client: has the replicas agree on a membership change.</summary>
 internal static class MembershipClient
 {

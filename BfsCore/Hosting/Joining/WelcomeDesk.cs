@@ -60,7 +60,7 @@ internal sealed class WelcomeDesk
             UInt128 tag = WelcomeProtocol.TagOf(KeyOf(change).Span);
             bool isOpen = change.Kind == ChangeKind.Invitation
                 ? members.FindInvitation(change.InvitationKey.Span) is not null
-                : Membership.IsCurrent(members, change);
+                : MemberLookup.IsCurrent(members, change);
             WelcomeState closed = accepted.Contains(tag) || (change.Uses > 0 && members.IsUsedUp(change))
                 ? WelcomeState.Used : WelcomeState.Withdrawn;
             _guests[tag] = new Guest(change, ends[i], isOpen ? WelcomeState.Open : closed);

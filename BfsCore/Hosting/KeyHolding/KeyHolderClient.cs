@@ -4,14 +4,6 @@ using System.Net.Sockets;
 
 namespace BfsCore.Hosting.KeyHolding;
 
-/// <summary>The key holder is unreachable or has exited. The replica cannot run without it.</summary>
-public sealed class KeyHolderException : IOException
-{
-    public KeyHolderException() { }
-    public KeyHolderException(string message) : base(message) { }
-    public KeyHolderException(string message, Exception inner) : base(message, inner) { }
-}
-
 /// <summary>
 /// The replica's connection to its key holder (§4.2): the private key never enters this process. Each call blocks for
 /// one local round trip.

@@ -10,7 +10,7 @@ internal static class ConsistencyCheck
     internal const int Passes = 2;
 
     /// <summary>A description of each inconsistency, up to a thousand; empty if there is none.</summary>
-    public static IReadOnlyList<string> Run(FileService service) =>
+    public static IReadOnlyList<string> Run(DriveService service) =>
         [.. Run(service.Volume, new UsedPages(service.Volume, page => page), pool: null, () => { })
             .Listed.Select(found => found.Text)];
 

@@ -7,7 +7,7 @@ namespace BfsReplica.Snfsd;
 /// Reserve and Attach (docs/internals/chunks.md). Their checks of space are generous: a mount that is refused writes to
 /// pages, whose checks are exact.
 /// </summary>
-/// <param name="holderBlocks">See <see cref="FileService.HolderBlocks"/>.</param>
+/// <param name="holderBlocks">See <see cref="DriveService.HolderBlocks"/>.</param>
 internal sealed class ChunkOperations(Volume volume, HandleResolver handles, SpaceCheck space, FileContent content,
     WriteScope scope, ChunkReservations reservations, DelegationConflicts conflicts, long holderBlocks)
 {

@@ -10,7 +10,7 @@ internal static class ConfinementChecker
     public const string Top = "top";
 
     /// <summary>Call right after an operation of such a client has executed.</summary>
-    public static void Check(FileService service, ReadOnlySpan<byte> operation, ReadOnlySpan<byte> result)
+    public static void Check(DriveService service, ReadOnlySpan<byte> operation, ReadOnlySpan<byte> result)
     {
         var reader = new WireReader(operation);
         var op = (FileOp)reader.U16();
@@ -28,7 +28,7 @@ internal static class ConfinementChecker
             $"a confined client's {op} succeeds on inode {handle.Inode}, which is outside");
     }
 
-    private static bool Leads(FileService service, uint from, uint wanted)
+    private static bool Leads(DriveService service, uint from, uint wanted)
     {
         if (from == 0 || from == wanted || !service.Volume.PeekInode(from).IsDirectory)
         {

@@ -27,7 +27,7 @@ internal sealed class EncryptionChecker(Ledger ledger, SharedKeys keys)
     }
 
     /// <summary>Call right after a replica has executed the entry.</summary>
-    public void Executed(LedgerEntry entry, FileService service, ReadOnlySpan<byte> operation)
+    public void Executed(LedgerEntry entry, DriveService service, ReadOnlySpan<byte> operation)
     {
         if (_findings.ContainsKey(entry.Id))
         {
@@ -57,7 +57,7 @@ internal sealed class EncryptionChecker(Ledger ledger, SharedKeys keys)
         }
     }
 
-    private void CheckFile(FileService service, uint number, Findings found)
+    private void CheckFile(DriveService service, uint number, Findings found)
     {
         Inode inode = service.Volume.PeekInode(number);
         FileHandle handle = new(number, inode.Generation);
@@ -85,7 +85,7 @@ internal sealed class EncryptionChecker(Ledger ledger, SharedKeys keys)
         return count;
     }
 
-    private void CheckEntries(FileService service, Inode directory, Findings found)
+    private void CheckEntries(DriveService service, Inode directory, Findings found)
     {
         List<(uint Number, byte[] Name)> entries = [];
         service.Directories.Visit(directory, 0, ref entries,

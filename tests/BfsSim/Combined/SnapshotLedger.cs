@@ -12,10 +12,10 @@ namespace BfsSim.Combined;
 internal sealed class SnapshotLedger(Ledger ledger, Tally tally)
 {
     private readonly Dictionary<ulong, SnapshotHistory> _histories = new() { [ledger.Root.Id] = new SnapshotHistory() };
-    private readonly Dictionary<int, (FileService Service, SnapshotChecker Checker)> _replicas = [];
+    private readonly Dictionary<int, (DriveService Service, SnapshotChecker Checker)> _replicas = [];
 
     /// <summary>A replica's process starts with this service.</summary>
-    public void Watch(int replica, FileService service, ClusterConfig config) =>
+    public void Watch(int replica, DriveService service, ClusterConfig config) =>
         _replicas[replica] = (service, new SnapshotChecker(service, config, what => tally.Add(what)));
 
     public void Executed(int replica, LedgerEntry entry, in ExecutionContext context, ReadOnlySpan<byte> operation,
@@ -31,7 +31,7 @@ internal sealed class SnapshotLedger(Ledger ledger, Tally tally)
     /// <param name="head">The last entry that the replica's state reflects.</param>
     public void Verify(int replica, LedgerEntry head)
     {
-        (FileService service, SnapshotChecker checker) = _replicas[replica];
+        (DriveService service, SnapshotChecker checker) = _replicas[replica];
         if (head.Version >= PromiseChecker.SafeVersion)
         {
             checker.Verify(_histories[head.Id]);

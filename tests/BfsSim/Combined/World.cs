@@ -42,7 +42,7 @@ internal sealed class World : IDisposable
 
     private readonly ulong _secret;
     private readonly LedgerService[] _services;
-    private readonly FileService[] _files;
+    private readonly DriveService[] _files;
     private readonly SimNode[] _nodes;
     private readonly ClaimChecker _claims;
     private readonly Holders? _holders;
@@ -87,7 +87,7 @@ internal sealed class World : IDisposable
         Network.Links = SlowLinks = slowLinks
             ? new SlowLinks(Network.Nodes, Config.N, Events, Tally, replica => Machines[replica].Has(Flaws.Lies))
             : null;
-        (_services, _files) = (new LedgerService[options.Replicas], new FileService[options.Replicas]);
+        (_services, _files) = (new LedgerService[options.Replicas], new DriveService[options.Replicas]);
         Promises = new PromiseChecker(Ledger, options.Files);
         Executions = new ExecutionChecker(Config, Machines);
         Disks = new DiskChecker(Config, Machines);
@@ -298,8 +298,8 @@ internal sealed class World : IDisposable
             return new KeyValueService();
         }
         // Reservations leave as much room as holders rely on, which is more than these drives have by default.
-        FileService files =
-            _holders is null && Chunks is null ? new FileService(config) : Holders.CreateService(config);
+        DriveService files =
+            _holders is null && Chunks is null ? new DriveService(config) : Holders.CreateService(config);
         _files[replica] = files;
         _snapshots?.Watch(replica, files, config);
         return _holders is null ? files : _holders.Check(files, config, trustsTimes: true);

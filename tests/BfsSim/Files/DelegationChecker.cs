@@ -10,14 +10,14 @@ namespace BfsSim.Services;
 /// another client. It does not check leases, or how long anybody waits.
 /// </summary>
 /// <param name="count">Told of each event of <see cref="Events"/>, with the execution in which it occurred.</param>
-internal sealed class DelegationChecker(FileService service, ClusterConfig config,
+internal sealed class DelegationChecker(DriveService service, ClusterConfig config,
     Action<string, ExecutionContext> count) : ServiceDecorator(service)
 {
     public const string SideBySide = "write-backs beside another holder", Recall = "recalls",
         Crossing = "renames and links between holders", Revocation = "revocations", Late = "late write-backs",
         NotHeld = "write-backs in turn on inodes that are not held";
 
-    private readonly FileService _service = service;
+    private readonly DriveService _service = service;
 
     public static IReadOnlyList<string> Events { get; } = [SideBySide, Recall, Crossing, Revocation, Late, NotHeld];
 

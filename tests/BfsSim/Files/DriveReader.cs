@@ -8,7 +8,7 @@ namespace BfsSim.Services;
 
 /// <summary>Reads a drive as root, with read-only operations of the file protocol.</summary>
 /// <param name="context">Names a client that may act as root.</param>
-internal sealed class DriveReader(FileService service, Func<ExecutionContext> context)
+internal sealed class DriveReader(DriveService service, Func<ExecutionContext> context)
 {
     private static readonly Credentials s_root = new(0, 0, []);
 

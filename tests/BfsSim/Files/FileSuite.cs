@@ -22,7 +22,7 @@ internal sealed class FileSuite : ServiceSuite
     public override long StateBytes => 2 << 20;
 
     public override IService CreateService(int replica, ClusterConfig config) =>
-        _services[replica] = new WitnessedService(new FileService(config), _log, replica);
+        _services[replica] = new WitnessedService(new DriveService(config), _log, replica);
 
     public override void OnCommitted(int replica) => _services[replica].Commit();
 
@@ -49,7 +49,7 @@ internal sealed class FileSuite : ServiceSuite
     private void Check(Simulation simulation, List<WitnessedOperation> order, bool withState)
     {
         using var pages = new PagedState(StateBytes);
-        var service = new FileService(simulation.Config);
+        var service = new DriveService(simulation.Config);
         service.Open(pages.Window(0, StateBytes));
         new WitnessChecker(simulation.History.Entries, order).Check(service);
         if (withState)

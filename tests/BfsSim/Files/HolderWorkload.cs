@@ -13,7 +13,7 @@ namespace BfsSim.Nodes;
 /// <param name="homes">The directories of all clients.</param>
 internal sealed class HolderWorkload(SimRandom random, FileWorkload common, List<FileHandle> homes) : IWorkload
 {
-    /// <summary>For <c>FileService.HolderBlocks</c>: a drive of 1 MB then has space for several holders.</summary>
+    /// <summary>For <c>DriveService.HolderBlocks</c>: a drive of 1 MB then has space for several holders.</summary>
     public const int HolderBlocks = 16;
 
     private const int Names = 4;

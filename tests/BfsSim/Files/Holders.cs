@@ -19,7 +19,7 @@ internal sealed class Holders(SimOptions options, SimRandom random, Tally tally)
     public HolderWorkload CreateWorkload() => new(random.Fork(), _common, _homes);
 
     /// <inheritdoc cref="DelegationChecker.TrustsTimes"/>
-    public DelegationChecker Check(FileService service, ClusterConfig config, bool trustsTimes) =>
+    public DelegationChecker Check(DriveService service, ClusterConfig config, bool trustsTimes) =>
         new(service, config, (what, context) =>
         {
             if (_counted.Add((what, context.Client, context.TimeNanos)))
@@ -29,6 +29,6 @@ internal sealed class Holders(SimOptions options, SimRandom random, Tally tally)
         })
         { TrustsTimes = trustsTimes };
 
-    public static FileService CreateService(ClusterConfig config) =>
+    public static DriveService CreateService(ClusterConfig config) =>
         new(config) { HolderBlocks = HolderWorkload.HolderBlocks };
 }

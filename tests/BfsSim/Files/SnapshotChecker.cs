@@ -54,7 +54,7 @@ internal sealed record SnapshotHistory
 /// has begun. It does not check that a schedule takes any.
 /// </summary>
 /// <param name="count">Told of each event of <see cref="Events"/>.</param>
-internal sealed class SnapshotChecker(FileService service, ClusterConfig config, Action<string> count)
+internal sealed class SnapshotChecker(DriveService service, ClusterConfig config, Action<string> count)
 {
     public const string Requested = "requested snapshots", Scheduled = "scheduled snapshots",
         Waited = "snapshots that waited for holders", Deleted = "deleted snapshots", Expired = "expired snapshots",

@@ -15,7 +15,7 @@ internal sealed class FileTarget : IDisposable
     private const long StateBytes = 5 << 20;
 
     private readonly PagedState _pages = new(StateBytes);
-    private readonly FileService _service;
+    private readonly DriveService _service;
     private readonly DelegationChecker _checked;
     private readonly IWorkload[] _workloads;
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];

@@ -59,7 +59,7 @@ internal sealed class MountCluster : IDisposable
         ulong secret = random.NextUInt64();
         // The other profiles check the replicas' agreement.
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
-            options, Network, NewKeys, () => new FileService(config), observer: null))];
+            options, Network, NewKeys, () => new DriveService(config), observer: null))];
         MountOptions[] each = [.. mounts];
         _newMount = (i, client) => new MountNode(i, each[i], config, Network, client, events,
             new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new());

@@ -8,11 +8,11 @@ namespace BfsTests.Encrypted;
 /// <summary>Reads the live drive from the replicas' state with the recovery keys alone, past all mounts.</summary>
 internal sealed class DriveAudit
 {
-    private readonly FileService _service;
+    private readonly DriveService _service;
     private readonly Func<string, RecoveryKey> _recoveryKeyOf;
 
     /// <param name="recoveryKeyOf">By the identity of an encrypted directory.</param>
-    public DriveAudit(FileService service, Func<string, RecoveryKey> recoveryKeyOf)
+    public DriveAudit(DriveService service, Func<string, RecoveryKey> recoveryKeyOf)
     {
         _service = service;
         _recoveryKeyOf = recoveryKeyOf;

@@ -32,7 +32,7 @@ public sealed class FileServiceClusterTests : IDisposable
             Administrator = _administrator.PublicKey,
             ServiceStateBytes = 64 << 20,
             Clients = [config.Clients[0], config.Clients[1], config.Clients[2] with { Name = "", PublicKey = default }],
-        }, clients: 3, service: _ => new FileService(members), speaks: version).Start();
+        }, clients: 3, service: _ => new DriveService(members), speaks: version).Start();
         _calls.Instead = operation => _cluster.Invoke(operation, client: _calls.Client) is { } result
             ? new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]) : new Reply(Errno.ETIMEDOUT, []);
         Idle(seconds: 3, _cluster.Config.ServiceStateBytes);

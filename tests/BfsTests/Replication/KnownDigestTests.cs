@@ -45,7 +45,7 @@ public sealed class KnownDigestTests
                     .Select(i => new ClientInfo(new ClientId(Limits.FirstClientId + i), $"c{i}", new byte[65], false,
                         []))],
             };
-            Cluster = new InMemoryCluster(c => Configured(c, signed), service: _ => new FileService(rights)).Start();
+            Cluster = new InMemoryCluster(c => Configured(c, signed), service: _ => new DriveService(rights)).Start();
             Cluster.Filter = (_, _, m) =>
             {
                 if (Reply.TryParse(m, Cluster.Config.Format, out Reply reply))

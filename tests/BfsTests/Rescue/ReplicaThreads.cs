@@ -72,7 +72,7 @@ internal sealed class ReplicaThreads : IAsyncDisposable
     {
         public Running(ClusterDirectory home, int id)
         {
-            Replica = new RunningReplica(home, new(id), new ServiceDefinition(null, c => new FileService(c)),
+            Replica = new RunningReplica(home, new(id), new ServiceDefinition(null, c => new DriveService(c)),
                 NullLogger.Instance, this, new ReplicaStart { HoldsKey = true });
             Ended = Task.Factory.StartNew(Replica.Run, CancellationToken.None, TaskCreationOptions.LongRunning,
                 TaskScheduler.Default);

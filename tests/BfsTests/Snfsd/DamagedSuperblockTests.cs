@@ -17,7 +17,7 @@ public sealed class DamagedSuperblockTests
     {
         using var state = new PagedState(SizeBytes);
         var config = new ClusterConfig { Replicas = [], Clients = [] };
-        new FileService(config).Open(state.Window(0, SizeBytes));
+        new DriveService(config).Open(state.Window(0, SizeBytes));
         state.TakeCheckpoint(new SeqNum(1));
         VolumeLayout layout = VolumeLayout.For(SizeBytes);
         int damaged = 0;
@@ -26,7 +26,7 @@ public sealed class DamagedSuperblockTests
         {
             state.RollbackTo(new SeqNum(1));
             state.Modify(at, 1)[0] ^= 0x39;
-            var service = new FileService(config);
+            var service = new DriveService(config);
             service.Open(state.Window(0, SizeBytes));
             state.Modify(at, 1)[0] ^= 0x39;
             service.StateReplaced();

@@ -34,7 +34,7 @@ internal sealed class FileServiceFuzzer : IDisposable
     private readonly bool _hasChunks;
     private readonly PagedState _pages;
     private readonly PagedState _twinPages;
-    private readonly FileService _service;
+    private readonly DriveService _service;
     private readonly DelegationChecker _checked;
     private readonly IService _twin;
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
@@ -68,8 +68,8 @@ internal sealed class FileServiceFuzzer : IDisposable
             Administrators = Administrators.Single(new byte[65]),
         };
         (_pages, _twinPages) = (new PagedState(_sizeBytes + GrowthBytes), new PagedState(_sizeBytes + GrowthBytes));
-        _service = new FileService(config) { ZoneBlocks = zone, HolderBlocks = HolderBlocks };
-        _twin = new FileService(config) { ZoneBlocks = zone, HolderBlocks = HolderBlocks };
+        _service = new DriveService(config) { ZoneBlocks = zone, HolderBlocks = HolderBlocks };
+        _twin = new DriveService(config) { ZoneBlocks = zone, HolderBlocks = HolderBlocks };
         _checked = new DelegationChecker(_service, config, (what, _) => Events.Add(what));
         _snapshotChecker = new SnapshotChecker(_service, config, what => Events.Add(what));
         _service.Open(RegionOf(_pages));

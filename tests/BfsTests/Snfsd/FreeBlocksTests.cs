@@ -13,7 +13,7 @@ public sealed class FreeBlocksTests : IDisposable
 
     public FreeBlocksTests()
     {
-        var service = new FileService(new ClusterConfig { Replicas = [], Clients = [] });
+        var service = new DriveService(new ClusterConfig { Replicas = [], Clients = [] });
         service.Open(_state.Window(0, SizeBytes));
         _volume = service.Volume;
     }

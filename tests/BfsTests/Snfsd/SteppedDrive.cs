@@ -26,7 +26,7 @@ internal sealed class SteppedDrive(int version) : IDisposable
     private ClientInfo[] _clients = [];
     private int _steps;
 
-    public FileService Service { get; private set; } = null!;
+    public DriveService Service { get; private set; } = null!;
 
     /// <summary>Each "OP STATUS" that has occurred, and each "change STATUS" within a Changes.</summary>
     public HashSet<string> Outcomes { get; } = [];
@@ -98,7 +98,7 @@ internal sealed class SteppedDrive(int version) : IDisposable
             Clients = _clients,
             Administrators = Administrators.Single(new byte[65]),
         };
-        Service = new FileService(config) { HolderBlocks = HolderBlocks };
+        Service = new DriveService(config) { HolderBlocks = HolderBlocks };
         Service.Open(new StateRegion(_pages, 0, FoundingBytes) { FoundingBytes = FoundingBytes });
     }
 

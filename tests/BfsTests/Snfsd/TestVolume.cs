@@ -42,7 +42,7 @@ internal sealed class TestVolume : IDisposable
         var clients = Enumerable.Range(0, clientCount).Select(i =>
             new ClientInfo(new ClientId(Limits.FirstClientId + i), $"c{i}", new byte[65], rootSquash, []));
         Clients = [.. clients];
-        Service = new FileService(new ClusterConfig
+        Service = new DriveService(new ClusterConfig
         {
             Replicas = [],
             Clients = [.. clients],
@@ -67,7 +67,7 @@ internal sealed class TestVolume : IDisposable
 
     public PagedState Pages { get; }
     public long FoundingBytes { get; }
-    public FileService Service { get; }
+    public DriveService Service { get; }
     public ResultPages ResultPages { get; }
 
     /// <summary>Reads whole trees and the list of snapshots, as root on client 0.</summary>

@@ -25,7 +25,7 @@ internal sealed class TestDrive : IDisposable
     private readonly TouchedParts _parts = new();
     private readonly Lock _lock = new();
     private PagedState _state = null!;
-    private FileService _service = null!;
+    private DriveService _service = null!;
     private int _connected;
     private int _durable;
     private long _clockOffsetNanos = 1_700_000_000_000_000_000;
@@ -79,7 +79,7 @@ internal sealed class TestDrive : IDisposable
 
     public IChunkTable Chunks => _service;
 
-    public FileService Service => _service;
+    public DriveService Service => _service;
 
     public StateRegion Region => _state.Window(0, _sizeBytes);
 
@@ -252,7 +252,7 @@ internal sealed class TestDrive : IDisposable
                 own.SetPage(at, state.Read(at, PagedState.PageBytes));
             }
         }
-        _service = new FileService(_config);
+        _service = new DriveService(_config);
         _service.Open(own);
         Array.ForEach(_clients, client => client.Invalidate(parts: null));
     }
@@ -306,7 +306,7 @@ internal sealed class TestDrive : IDisposable
     private void Replay()
     {
         _state = new PagedState(_sizeBytes);
-        _service = new FileService(_config);
+        _service = new DriveService(_config);
         _service.Open(_state.Window(0, _sizeBytes));
         _log.ForEach(entry => _service.Execute(entry.Context, entry.Operation, _result));
     }

@@ -12,7 +12,7 @@ namespace BfsBench;
 /// <param name="change">Modifies the cluster file; null: only recoveries are switched off.</param>
 /// <param name="mountOptions">Options of "bfs mount -o".</param>
 /// <param name="program">The bfs command; null for this project's.</param>
-internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterConfig, ClusterConfig>? change,
+internal sealed class BfsMount(string name, string[] initOptions, Func<ClusterConfig, ClusterConfig>? change,
     string mountOptions = "async", string? program = null) : IFileSystemUnderTest
 {
     public const long UsualBytes = 8L << 30;

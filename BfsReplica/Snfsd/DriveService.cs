@@ -10,7 +10,7 @@ namespace BfsReplica.Snfsd;
 /// snfsd (§6.3): the file service. Executes the operations of <c>docs/internals/file-protocol.md</c> deterministically
 /// on a <see cref="StateRegion"/>. Any bytes are a valid operation: malformed ones get EINVAL, unknown ones ENOSYS.
 /// </summary>
-internal sealed class FileService(ClusterConfig config) : IService, ISessionState, IChunkTable
+internal sealed class DriveService(ClusterConfig config) : IService, ISessionState, IChunkTable
 {
     private readonly WorkBudget _budget = new();
     private readonly ClientFingerprints _fingerprints = new();

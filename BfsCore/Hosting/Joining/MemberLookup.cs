@@ -1,7 +1,7 @@
 namespace BfsCore.Hosting.Joining;
 
 /// <summary>Finds members by their public keys.</summary>
-internal static class Membership
+internal static class MemberLookup
 {
     /// <returns>The replica's index or the client's identifier; null if no present member has the key.</returns>
     public static int? PrincipalOf(ClusterConfig members, ReadOnlyMemory<byte> key) =>
