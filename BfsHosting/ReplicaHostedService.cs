@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

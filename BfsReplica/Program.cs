@@ -1,6 +1,8 @@
 using BfsCore.Hosting;
+using BfsCore.Membership;
 using BfsReplica.Commands;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Diagnostics;
 
 if (args is [InspectionProgram.Verb or InspectionProgram.DecryptingVerb, ..])
 {

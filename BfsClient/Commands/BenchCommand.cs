@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands;
 

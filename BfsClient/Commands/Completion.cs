@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Completions;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
-using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands;
 

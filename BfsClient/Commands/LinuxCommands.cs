@@ -7,12 +7,12 @@ using BfsClient.Commands.Events;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Misbehavior;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Mounts;
 using BfsClient.Commands.Replicas;
 using BfsClient.Commands.Rewriting;
 using BfsClient.Commands.Service;
 using BfsClient.Commands.Terminal;
+using BfsClient.Dashboard;
 
 namespace BfsClient.Commands;
 

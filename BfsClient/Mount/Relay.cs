@@ -1,14 +1,15 @@
-using BfsClient.Mount;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Dokan;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Membership;
+using BfsCore.Net.Calls;
 
-namespace BfsClient;
+namespace BfsClient.Mount;
 
 /// <summary>The outcome of mounting or serving: an error message, or empty on success.</summary>
 internal readonly record struct MountResult(string Error)

@@ -1,8 +1,10 @@
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Mount;
 

@@ -1,9 +1,11 @@
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Mount;
 

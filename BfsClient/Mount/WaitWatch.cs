@@ -1,7 +1,8 @@
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Mount;
 

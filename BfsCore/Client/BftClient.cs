@@ -1,5 +1,7 @@
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsCore.Client;
 

@@ -1,5 +1,6 @@
 using BfsCore.Crypto;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 
 namespace BfsCore.Client;
 

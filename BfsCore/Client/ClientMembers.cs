@@ -1,4 +1,5 @@
 using BfsCore.Messages;
+using BfsCore.Messages.Members;
 
 namespace BfsCore.Client;
 

@@ -1,3 +1,5 @@
+using BfsCore.Model;
+
 namespace BfsCore.Client;
 
 /// <summary>A client's slots, and which of them are free.</summary>

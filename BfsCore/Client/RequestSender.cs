@@ -1,5 +1,6 @@
 using System.Numerics;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 
 namespace BfsCore.Client;
 

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using BfsCore.Model;
 using BfsCore.State;
 
 namespace BfsCore.Collections;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using BfsCore.Model;
 using Org.BouncyCastle.Crypto.Macs;
 using Org.BouncyCastle.Crypto.Parameters;
 

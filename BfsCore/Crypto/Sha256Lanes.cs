@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 using System.Runtime.Intrinsics.X86;
+using BfsCore.Model;
 using Words = System.Runtime.Intrinsics.Vector512<uint>;
 
 namespace BfsCore.Crypto;

@@ -1,3 +1,5 @@
+using BfsCore.Model.Configuration;
+
 namespace BfsCore.FileProtocol;
 
 /// <summary>

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsCore.Model.Configuration;
 
 namespace BfsCore.FileProtocol;
 

@@ -1,3 +1,4 @@
+using BfsCore.Model;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;

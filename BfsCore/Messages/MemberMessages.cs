@@ -1,3 +1,5 @@
+using BfsCore.Messages.Members;
+using BfsCore.Model.Configuration;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;

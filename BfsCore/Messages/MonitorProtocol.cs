@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace BfsCore.Hosting;
+namespace BfsCore.Messages;
 
 /// <summary>
 /// The header of the datagrams that a replica's host handles instead of its engine: calls, the queries of machines

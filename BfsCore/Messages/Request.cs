@@ -1,3 +1,4 @@
+using BfsCore.Model;
 using BfsCore.State;
 using static BfsCore.Messages.MessageHeader;
 

@@ -1,4 +1,4 @@
-namespace BfsCore.Replication;
+namespace BfsCore.Model;
 
 /// <summary>
 /// A token bucket for each replica, which limits the answers sent to it. Queries are small and answers large, and a

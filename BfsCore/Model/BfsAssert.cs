@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 
-namespace BfsCore;
+namespace BfsCore.Model;
 
 /// <summary>Assertions that are on in Release too.</summary>
 internal static class BfsAssert

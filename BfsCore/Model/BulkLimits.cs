@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model;
 
 /// <summary>
 /// Bounds of bulk requests: ordered requests above <see cref="Limits.MaxOperationBytes"/>

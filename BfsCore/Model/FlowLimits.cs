@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model;
 
 /// <summary>
 /// What clients and replicas assume about backpressure (docs/internals/transport.md, "Backpressure").

@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace BfsCore;
+namespace BfsCore.Model;
 
 /// <summary>
 /// Counts durations in buckets whose upper bounds double from 16 µs to 17 s, and one for all longer ones. One thread

@@ -1,4 +1,4 @@
-namespace BfsCore.Replication;
+namespace BfsCore.Model;
 
 /// <summary>
 /// The protocol version that brought each change of the engine (docs/internals/membership.md, "Versions").

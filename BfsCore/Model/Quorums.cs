@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model;
 
 /// <summary>
 /// The sizes of certificates. Replicas that may be missing bound what can be waited for; replicas that may lie bound

@@ -1,4 +1,4 @@
-namespace BfsCore.Replication;
+namespace BfsCore.Model;
 
 /// <summary>The progress of a recovery (§4.3.2, Table 8.11).</summary>
 internal enum RecoveryPhase

@@ -1,4 +1,4 @@
-namespace BfsCore.Replication;
+namespace BfsCore.Model;
 
 /// <summary>Why a replica left a view.</summary>
 internal enum ViewChangeReason

@@ -1,3 +1,5 @@
+using BfsCore.Model;
+
 namespace BfsCore.State;
 
 /// <summary>

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using BfsCore.Crypto;
+using BfsCore.Model;
 
 namespace BfsCore.State;
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsCore.Crypto;
+using BfsCore.Model;
 
 namespace BfsCore.State;
 

@@ -1,3 +1,5 @@
+using BfsCore.Platform;
+
 namespace BfsCore.State;
 
 /// <summary>The raw pages of a state, anonymous or mapped from an image on disk, and which are damaged.</summary>

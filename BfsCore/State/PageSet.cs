@@ -1,4 +1,5 @@
 using System.Numerics;
+using BfsCore.Platform;
 
 namespace BfsCore.State;
 

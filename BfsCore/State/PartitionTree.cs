@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using BfsCore.Crypto;
+using BfsCore.Model;
+using BfsCore.Platform;
 
 namespace BfsCore.State;
 

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using BfsCore.Model;
 
 namespace BfsCore.State;
 

@@ -1,3 +1,5 @@
+using BfsCore.Platform;
+
 namespace BfsCore.State;
 
 /// <summary>

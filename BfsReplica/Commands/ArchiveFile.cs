@@ -1,6 +1,7 @@
-using BfsCore.Hosting;
+using BfsCore.Platform;
+using BfsCore.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsReplica.Commands;

@@ -1,7 +1,8 @@
 using BfsCore;
+using BfsReplica.FileService.Diagnostics.Tables;
+using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
-using BfsReplica.Snfsd;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsReplica.Commands;
 

@@ -1,5 +1,5 @@
 using System.Text.Json.Serialization;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsReplica.Commands;
 

@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Store;
+using BfsCore.Membership;
 using BfsReplica.Offline;
 using BfsReplica.Succession;
 

@@ -1,5 +1,6 @@
 using BfsCore.Chunks;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics.Tables;
+using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline;
 

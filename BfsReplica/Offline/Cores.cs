@@ -1,5 +1,5 @@
 using System.Runtime.ExceptionServices;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics.Tables;
 
 namespace BfsReplica.Offline;
 

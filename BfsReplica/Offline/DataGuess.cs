@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Chunks;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline;
 

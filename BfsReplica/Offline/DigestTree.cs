@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics.Tables;
 
 namespace BfsReplica.Offline;
 

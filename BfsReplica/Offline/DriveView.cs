@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline;
 

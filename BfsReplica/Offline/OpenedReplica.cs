@@ -1,7 +1,8 @@
-using BfsCore.Hosting.Storage;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Replication;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsCore.Storage.Image;
+using BfsReplica.FileService.Diagnostics.Tables;
 
 namespace BfsReplica.Offline;
 

@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
+using BfsCore.Platform;
 using BfsCore.State;
+using BfsCore.Storage;
 using static BfsReplica.Offline.SavedImage;
 
 namespace BfsReplica.Offline;

@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.Chunks;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline;
 

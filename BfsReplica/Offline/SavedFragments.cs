@@ -1,8 +1,9 @@
 using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Storage;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Store;
+using BfsCore.Storage;
 
 namespace BfsReplica.Offline;
 

@@ -1,6 +1,6 @@
-using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
-using BfsReplica.Snfsd;
+using BfsCore.Platform;
+using BfsCore.Storage;
+using BfsReplica.FileService.Diagnostics.Tables;
 using Microsoft.Win32.SafeHandles;
 using Directory = System.IO.Directory;
 

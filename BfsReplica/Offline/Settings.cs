@@ -1,8 +1,12 @@
 using System.Runtime.InteropServices;
 using BfsCore;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Hosting;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 using static BfsReplica.Offline.SavedImage;
 
 namespace BfsReplica.Offline;

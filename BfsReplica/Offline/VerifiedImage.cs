@@ -1,7 +1,7 @@
 using System.Buffers;
 using BfsCore;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics.Tables;
 using static BfsReplica.Offline.SavedImage;
 
 namespace BfsReplica.Offline;

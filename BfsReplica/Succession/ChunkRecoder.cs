@@ -1,10 +1,11 @@
 using System.Security.Cryptography;
-using BfsCore;
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Storage;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Store;
+using BfsCore.Host.Chunks.Writing;
+using BfsCore.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsReplica.Succession;
 

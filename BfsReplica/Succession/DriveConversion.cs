@@ -1,11 +1,15 @@
 using BfsCore;
 using BfsCore.Chunks;
+using BfsCore.Host;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Membership;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
-using BfsReplica.Snfsd;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsReplica.Succession;
 

@@ -1,7 +1,9 @@
 using BfsCore;
-using BfsCore.Hosting.Storage;
+using BfsCore.Engine.ReplicatedState;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsCore.State;
+using BfsCore.Storage.Image;
 
 namespace BfsReplica.Succession;
 

@@ -1,6 +1,7 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Store;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsReplica.Succession;
 

@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsReplica.Succession;
 

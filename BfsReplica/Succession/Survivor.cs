@@ -1,8 +1,9 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
+using BfsCore.Platform;
+using BfsCore.Storage.Image;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsReplica.Succession;
 

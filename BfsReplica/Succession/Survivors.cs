@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsReplica.Succession;
 

@@ -1,5 +1,6 @@
 using System.Reflection;
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsTestKit.Determinism;
 

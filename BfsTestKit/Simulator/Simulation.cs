@@ -1,4 +1,6 @@
 using BfsCore;
+using BfsCore.Engine.Ordering;
+using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Byzantine;

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsBench;
 

@@ -2,12 +2,16 @@ using System.Diagnostics;
 using System.Reflection;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Storage;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsCore.Storage.Image;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 
 namespace BfsBench;
 

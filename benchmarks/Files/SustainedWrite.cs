@@ -1,5 +1,5 @@
 using System.Text.Json;
-using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsBench;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsBench;
 

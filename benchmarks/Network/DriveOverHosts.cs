@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsBench;
 

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsBench;
 

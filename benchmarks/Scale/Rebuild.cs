@@ -1,6 +1,5 @@
 using System.Diagnostics;
-using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 using BfsCore.State;
 
 namespace BfsBench;

@@ -1,8 +1,10 @@
 using System.Diagnostics;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 
 namespace BfsBench;
 

@@ -2,6 +2,9 @@ using System.Diagnostics;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
 
 namespace BfsBench;
 

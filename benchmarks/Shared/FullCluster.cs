@@ -4,7 +4,11 @@ using System.Text.Json;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
+using BfsCore.Storage;
 
 namespace BfsBench;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsBench;

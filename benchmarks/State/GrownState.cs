@@ -1,10 +1,10 @@
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsCore.Storage.Image;
+using BfsReplica.FileService;
 using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsBench;

@@ -1,9 +1,10 @@
 using System.Diagnostics;
 using System.Text.Json;
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Model.Configuration;
+using BfsCore.Supervisor;
 
 namespace BfsBench;
 

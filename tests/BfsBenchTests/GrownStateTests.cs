@@ -2,9 +2,10 @@ using BfsBench;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
-using BfsReplica.Snfsd;
+using BfsCore.Storage.Image;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Benchmarks;

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsTests.Mounted;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using BfsCore;
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage.Log;
 
 namespace BfsTests.Mounted;
 

@@ -1,10 +1,11 @@
 using System.Text.RegularExpressions;
-using BfsClient.Commands;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Mounted;
 

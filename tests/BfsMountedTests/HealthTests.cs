@@ -1,7 +1,7 @@
 using System.Text.Json;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 using BfsSoak.Machines;
 using static BfsClient.Commands.Status.HealthLevel;
 

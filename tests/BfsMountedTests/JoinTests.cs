@@ -4,7 +4,7 @@ using System.Net.Sockets;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
 
 namespace BfsTests.Mounted;
 

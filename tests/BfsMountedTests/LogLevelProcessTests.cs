@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
+using BfsCore.Platform;
+using BfsCore.Platform.Logging;
 
 namespace BfsTests.Mounted;
 

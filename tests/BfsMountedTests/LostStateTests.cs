@@ -1,6 +1,6 @@
 using System.Text.Json;
 using BfsCore;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Mounted;
 

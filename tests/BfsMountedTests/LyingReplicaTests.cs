@@ -1,9 +1,9 @@
 using System.Text.Json;
 using BfsClient.Commands.Misbehavior;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Mounted;
 

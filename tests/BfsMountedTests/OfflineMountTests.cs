@@ -3,6 +3,7 @@ using System.Text.Json;
 using BfsClient.Commands.Relays;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Mounted;
 

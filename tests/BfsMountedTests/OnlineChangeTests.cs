@@ -1,7 +1,7 @@
 using System.Text.Json;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Mounted;
 

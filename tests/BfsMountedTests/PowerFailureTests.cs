@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsTests.Mounted;
 

@@ -2,8 +2,9 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Mounted;
 

@@ -2,9 +2,10 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Replication;
+using BfsCore.Engine.ReplicatedState;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Mounted;
 

@@ -3,7 +3,7 @@ using System.Globalization;
 using BfsBench;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Status;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Mounted;
 

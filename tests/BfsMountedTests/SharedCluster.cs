@@ -1,6 +1,3 @@
-using BfsCore;
-using BfsCore.Hosting;
-
 namespace BfsTests.Mounted;
 
 /// <summary>

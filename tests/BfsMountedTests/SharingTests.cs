@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsTests.Mounted;
 

@@ -1,4 +1,4 @@
-using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsTests.Mounted;
 

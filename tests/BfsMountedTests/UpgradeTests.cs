@@ -1,9 +1,8 @@
 using System.Diagnostics;
 using System.Text.Json;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Platform.Logging;
 
 namespace BfsTests.Mounted;
 

@@ -4,8 +4,9 @@ using System.Text.Json;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Status;
 using BfsCore;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Platform;
 
 namespace BfsTests;
 

@@ -3,7 +3,7 @@ using System.Text.Json;
 using BfsCore.FileEncryption;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 
 namespace BfsTests;
 

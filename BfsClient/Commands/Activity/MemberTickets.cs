@@ -1,7 +1,8 @@
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Membership;
 
 namespace BfsClient.Commands.Activity;
 

@@ -1,6 +1,7 @@
 using BfsClient.Mount.Windows;
 using BfsCore;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Activity;
 

@@ -6,8 +6,8 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Statistics;
-using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Activity;

@@ -9,7 +9,7 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
 
 namespace BfsClient.Commands.Cluster;
 

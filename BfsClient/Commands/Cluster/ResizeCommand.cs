@@ -5,6 +5,7 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Cluster;
 

@@ -6,6 +6,8 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Cluster;
 

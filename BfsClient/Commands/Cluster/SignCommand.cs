@@ -6,6 +6,7 @@ using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Cluster;
 

@@ -7,6 +7,9 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Doctor;

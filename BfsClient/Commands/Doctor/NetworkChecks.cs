@@ -3,7 +3,11 @@ using System.Net.Sockets;
 using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
+using BfsCore.Net.Streams;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Doctor;
 

@@ -1,6 +1,8 @@
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Rewriting;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;

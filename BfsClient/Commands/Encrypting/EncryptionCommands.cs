@@ -3,10 +3,12 @@ using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Encrypting;
 

@@ -6,10 +6,12 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Rewriting;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Encrypting;
 

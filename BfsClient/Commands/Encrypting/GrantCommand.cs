@@ -5,6 +5,7 @@ using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.FileEncryption;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Encrypting;
 

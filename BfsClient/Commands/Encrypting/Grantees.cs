@@ -4,6 +4,7 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Encrypting;
 

@@ -8,6 +8,7 @@ using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Encrypting;
 

@@ -2,11 +2,13 @@ using System.CommandLine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Encrypting;
 

@@ -2,7 +2,7 @@ using BfsClient.Commands.Misbehavior;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Events;
 

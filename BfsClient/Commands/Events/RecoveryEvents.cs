@@ -1,6 +1,6 @@
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Events;
 

@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Events;
 

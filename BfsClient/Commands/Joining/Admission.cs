@@ -4,8 +4,11 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Joining;
 

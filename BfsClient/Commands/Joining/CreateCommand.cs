@@ -7,7 +7,8 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Joining;
 

@@ -3,7 +3,8 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Joining;
 

@@ -1,9 +1,11 @@
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
+using BfsCore.Net.Datagrams;
 
 namespace BfsClient.Commands.Joining;
 

@@ -1,7 +1,8 @@
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Joining;
 

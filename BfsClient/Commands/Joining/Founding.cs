@@ -4,8 +4,10 @@ using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
-using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Datagrams;
 
 namespace BfsClient.Commands.Joining;
 

@@ -4,9 +4,12 @@ using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
+using BfsCore.Host;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Joining;
 

@@ -8,6 +8,7 @@ using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Joining;
 

@@ -5,7 +5,10 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Joining;
 

@@ -9,7 +9,8 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Joining;

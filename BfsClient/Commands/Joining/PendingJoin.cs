@@ -1,5 +1,9 @@
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Platform;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Joining;
 

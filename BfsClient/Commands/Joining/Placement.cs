@@ -2,8 +2,9 @@ using System.Net;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Net.Datagrams;
 
 namespace BfsClient.Commands.Joining;
 

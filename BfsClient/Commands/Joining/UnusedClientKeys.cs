@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
 
 namespace BfsClient.Commands.Joining;
 

@@ -1,5 +1,6 @@
-using BfsCore.Hosting.Joining;
-using BfsCore.Hosting.Net;
+using BfsClient.Mount.Rpc;
+using BfsCore.Membership.Joining;
+using BfsCore.Net.Datagrams;
 
 namespace BfsClient.Commands.Joining;
 

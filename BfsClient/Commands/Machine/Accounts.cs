@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Numerics;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 
 namespace BfsClient.Commands.Machine;

@@ -1,5 +1,5 @@
 using BfsClient.Mount.Fuse;
-using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Machine;
 

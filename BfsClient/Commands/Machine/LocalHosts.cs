@@ -2,8 +2,8 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Net.Datagrams;
 
 namespace BfsClient.Commands.Machine;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using BfsClient.Commands.Terminal;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Machine;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Windows;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Machine;
 

@@ -1,8 +1,9 @@
 using System.CommandLine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
-using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Terminal;
-using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -5,6 +5,7 @@ using BfsClient.Commands.Settings;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -3,8 +3,9 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

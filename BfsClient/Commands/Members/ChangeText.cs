@@ -2,7 +2,8 @@ using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using BfsClient.Commands.Terminal;
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

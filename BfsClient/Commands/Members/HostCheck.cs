@@ -3,8 +3,10 @@ using System.Net.Sockets;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Messages;
+using BfsCore.Net.Datagrams;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Members;
 

@@ -4,6 +4,8 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -3,6 +3,8 @@ using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Members;

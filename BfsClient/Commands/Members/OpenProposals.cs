@@ -1,6 +1,9 @@
 using System.Text;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Members;
 

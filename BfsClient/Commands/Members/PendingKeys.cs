@@ -3,6 +3,8 @@ using System.Text.RegularExpressions;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Members;
 

@@ -2,8 +2,8 @@ using System.Diagnostics;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Net.Calls;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Members;
 

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
-using BfsCore;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Misbehavior;
 

@@ -3,6 +3,7 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Misbehavior;
 

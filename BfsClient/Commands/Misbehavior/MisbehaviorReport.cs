@@ -3,6 +3,8 @@ using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Misbehavior;
 

@@ -8,8 +8,13 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Messages.Members;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Mounts;
 

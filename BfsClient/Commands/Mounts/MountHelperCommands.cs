@@ -2,6 +2,7 @@ using System.CommandLine;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Vfs;
 using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Mounts;

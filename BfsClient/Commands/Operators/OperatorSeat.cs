@@ -1,6 +1,7 @@
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Operators;
 

@@ -1,6 +1,8 @@
 using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Operators;
 

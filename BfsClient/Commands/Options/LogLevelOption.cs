@@ -1,6 +1,6 @@
 using System.CommandLine;
 using BfsClient.Commands.Terminal;
-using BfsCore.Hosting.Logging;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands.Options;

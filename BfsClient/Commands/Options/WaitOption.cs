@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
-using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Options;
 

@@ -2,12 +2,15 @@ using System.Diagnostics;
 using System.Globalization;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
+using BfsCore.Platform;
+using BfsCore.Platform.Logging;
+using BfsCore.Storage;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Processes;
 

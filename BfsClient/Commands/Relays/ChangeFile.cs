@@ -1,8 +1,12 @@
 using System.Globalization;
 using System.Text.Json;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Platform;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Relays;
 

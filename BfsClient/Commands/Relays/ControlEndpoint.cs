@@ -3,6 +3,7 @@ using System.IO.Pipes;
 using System.Net.Sockets;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Relays;
 

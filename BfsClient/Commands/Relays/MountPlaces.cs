@@ -1,6 +1,8 @@
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Relays;
 

@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using BfsClient.Mount.Vfs;
 using BfsCore.Hosting;
+using BfsCore.Storage;
 
 namespace BfsClient.Commands.Relays;
 

@@ -1,11 +1,16 @@
 using System.Buffers.Binary;
 using BfsClient.Commands.Terminal;
+using BfsClient.Mount;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Net;
+using BfsCore.Membership;
+using BfsCore.Platform;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands.Relays;

@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
+using BfsClient.Mount;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 

@@ -1,7 +1,8 @@
 using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands.Relays;

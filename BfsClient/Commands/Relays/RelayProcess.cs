@@ -2,9 +2,13 @@ using System.Runtime.InteropServices;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Membership;
+using BfsCore.Net.Calls;
+using BfsCore.Platform;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands.Relays;

@@ -1,5 +1,6 @@
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore.Hosting;
 
 namespace BfsClient.Commands.Relays;

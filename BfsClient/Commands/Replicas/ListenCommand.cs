@@ -5,6 +5,8 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Replicas;
 

@@ -4,6 +4,7 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Replicas;
 

@@ -7,8 +7,8 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
 
 namespace BfsClient.Commands.Replicas;
 

@@ -5,7 +5,7 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Replicas;

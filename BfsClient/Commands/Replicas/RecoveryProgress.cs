@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Replicas;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using BfsClient.Commands.Terminal;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Supervisor;
 using Spectre.Console;
 using static System.FormattableString;
 

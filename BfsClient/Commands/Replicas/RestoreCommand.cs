@@ -6,7 +6,9 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
+using BfsCore.Supervisor;
 using static System.FormattableString;
 
 namespace BfsClient.Commands.Replicas;

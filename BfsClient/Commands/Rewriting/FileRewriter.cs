@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;

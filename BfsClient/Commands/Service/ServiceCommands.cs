@@ -1,13 +1,15 @@
 using System.CommandLine;
 using BfsClient.Commands.Machine;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Processes;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
+using BfsClient.Dashboard;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Service;

@@ -1,7 +1,7 @@
 using BfsClient.Commands.Machine;
-using BfsClient.Commands.Monitoring;
+using BfsClient.Dashboard;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands.Service;

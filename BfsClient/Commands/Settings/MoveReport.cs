@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Settings;
 

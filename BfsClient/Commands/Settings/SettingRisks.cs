@@ -1,6 +1,7 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
 
 namespace BfsClient.Commands.Settings;
 

@@ -2,7 +2,8 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Settings;
 

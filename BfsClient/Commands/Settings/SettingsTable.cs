@@ -3,7 +3,9 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Settings;

@@ -1,9 +1,12 @@
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,10 +1,12 @@
 using System.Runtime.InteropServices;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
+using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Snapshots;
 

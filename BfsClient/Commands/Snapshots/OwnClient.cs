@@ -1,12 +1,15 @@
 using System.Diagnostics;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Membership;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Snapshots;
 

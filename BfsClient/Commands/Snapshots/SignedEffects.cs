@@ -3,6 +3,7 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,9 +1,9 @@
 using System.CommandLine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,3 +1,4 @@
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 

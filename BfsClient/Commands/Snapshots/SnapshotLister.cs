@@ -4,7 +4,7 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
 

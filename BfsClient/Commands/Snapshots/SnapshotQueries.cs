@@ -1,3 +1,4 @@
+using BfsClient.Commands.Terminal;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Commands.Snapshots;

@@ -1,4 +1,4 @@
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Status;
 

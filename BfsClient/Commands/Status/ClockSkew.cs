@@ -1,6 +1,6 @@
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Status;
 

@@ -1,5 +1,5 @@
-using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Status;
 

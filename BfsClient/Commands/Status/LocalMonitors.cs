@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Status;
 

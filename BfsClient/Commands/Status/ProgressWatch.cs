@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Status;
 

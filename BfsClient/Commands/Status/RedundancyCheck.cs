@@ -1,5 +1,5 @@
 using BfsClient.Commands.Terminal;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Status;
 

@@ -1,7 +1,7 @@
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Net.Calls;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Status;
 

@@ -1,5 +1,5 @@
-using BfsCore.Hosting.Recovery;
-using BfsCore.Replication;
+using BfsCore.Engine.Core;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Status;
 

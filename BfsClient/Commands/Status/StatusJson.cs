@@ -2,10 +2,11 @@ using System.Globalization;
 using System.Text.Json;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Status;
 

@@ -4,8 +4,9 @@ using BfsClient.Commands.Operators;
 using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
+using BfsCore.Supervisor;
 
 namespace BfsClient.Commands.Status;
 

@@ -2,8 +2,9 @@ using System.Globalization;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Status;

@@ -1,4 +1,4 @@
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>A command has failed; the message tells the user what to do.</summary>
 internal sealed class CommandException : Exception

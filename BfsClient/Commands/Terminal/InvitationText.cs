@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
 
 namespace BfsClient.Commands.Terminal;
 

@@ -1,6 +1,6 @@
 using System.Text;
 using BfsCore.FileEncryption;
-using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsClient.Commands.Terminal;
 

@@ -1,6 +1,7 @@
 using BfsClient.Mount.Async;
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
+using BfsCore.Host.Chunks.Reading;
 
 namespace BfsClient.Mount.Cache;
 

@@ -1,4 +1,5 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 
 namespace BfsClient.Mount.Cache;
 

@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using static BfsClient.Mount.Fuse.FuseTimes;

@@ -1,5 +1,6 @@
-using BfsClient.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsClient.Mount.Fuse.FuseTimes;
 

@@ -1,4 +1,3 @@
-using BfsClient.Fuse;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
+using BfsClient.Mount.Vfs;
 
 namespace BfsClient.Mount.Fuse;
 

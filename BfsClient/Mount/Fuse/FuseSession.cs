@@ -1,9 +1,8 @@
-using BfsClient.Fuse;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
-using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
 
 namespace BfsClient.Mount.Fuse;
 

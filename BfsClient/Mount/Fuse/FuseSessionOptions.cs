@@ -1,8 +1,7 @@
-using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The parameters of a session, and the TTLs of the kernel's caches.</summary>
 internal sealed record FuseSessionOptions

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;

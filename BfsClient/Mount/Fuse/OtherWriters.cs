@@ -1,6 +1,7 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Fuse;

@@ -1,4 +1,3 @@
-using BfsClient.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Statistics;
-using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
 
 namespace BfsClient.Mount.Fuse;
 

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>What SetAttr changes: the fields whose bits are set in the mask.</summary>
 internal readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,

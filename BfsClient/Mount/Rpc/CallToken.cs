@@ -1,4 +1,4 @@
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// Identifies one call of a front end, so that its operations can be cancelled when the caller is interrupted. A call

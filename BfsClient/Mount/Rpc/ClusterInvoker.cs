@@ -1,17 +1,20 @@
 using System.Diagnostics.CodeAnalysis;
 using BfsClient.Mount.Async;
-using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Client;
+using BfsCore.Host.Clients;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model;
+using BfsCore.Net.Datagrams;
+using BfsCore.Net.Streams;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// Invokes operations on a cluster: the client's state machine and its transport, driven by the relay's event loop.

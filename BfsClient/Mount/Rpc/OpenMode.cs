@@ -1,4 +1,4 @@
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Rpc;
 
 [Flags]
 internal enum OpenMode

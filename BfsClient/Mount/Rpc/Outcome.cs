@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>An error or a value.</summary>
 [StructLayout(LayoutKind.Auto)]

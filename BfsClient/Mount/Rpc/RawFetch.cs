@@ -1,5 +1,6 @@
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
+using BfsCore.Host.Chunks.Reading;
 
 namespace BfsClient.Mount.Rpc;
 

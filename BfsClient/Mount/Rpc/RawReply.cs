@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
 
 namespace BfsClient.Mount.Rpc;
 

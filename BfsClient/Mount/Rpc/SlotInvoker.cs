@@ -1,12 +1,13 @@
 using System.Buffers.Binary;
 using System.Threading.Tasks.Sources;
-using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// A queue and timeouts in front of a client that takes a bounded number of operations. The others wait in FIFO order,

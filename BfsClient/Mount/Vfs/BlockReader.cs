@@ -1,4 +1,5 @@
 using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;

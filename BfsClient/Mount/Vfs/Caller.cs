@@ -1,6 +1,7 @@
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>The user behind a call.</summary>
 /// <param name="Pid">The calling thread, whose supplementary groups apply; 0 if unknown.</param>

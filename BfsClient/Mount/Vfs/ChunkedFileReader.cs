@@ -6,7 +6,7 @@ using BfsClient.Mount.WriteBack;
 using BfsCore.Chunks;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Reading;
 
 namespace BfsClient.Mount.Vfs;
 

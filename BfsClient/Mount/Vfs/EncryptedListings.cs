@@ -1,5 +1,6 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;

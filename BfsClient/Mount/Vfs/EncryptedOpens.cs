@@ -2,6 +2,7 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Mount.Vfs;
 

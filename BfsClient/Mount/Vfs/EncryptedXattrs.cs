@@ -2,6 +2,7 @@ using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,7 +1,6 @@
 using BfsClient.Mount.Statistics;
-using BfsClient.Mount.Vfs;
 
-namespace BfsClient;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Connects the drive to the operating system: FUSE on Linux, Dokan on Windows. Runs in the relay's event loop; only

@@ -4,6 +4,7 @@ using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Mount.Vfs;
 

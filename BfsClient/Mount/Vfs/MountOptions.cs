@@ -1,11 +1,11 @@
 using System.Globalization;
 using System.Text;
-using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Logging;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
-namespace BfsClient;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>The options of a mount, as "-o" and fstab give them; docs/guide/using.md describes them.</summary>
 internal sealed record MountOptions

@@ -2,8 +2,8 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
+using BfsCore.Host.Chunks.Client;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;

@@ -1,4 +1,5 @@
 using BfsClient.Mount.Statistics;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Vfs;

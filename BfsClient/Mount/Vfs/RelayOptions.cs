@@ -1,4 +1,4 @@
-namespace BfsClient;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>What a relay mounts, and where.</summary>
 /// <param name="MountPoint">

@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
 
 namespace BfsClient.Mount.Vfs;
 

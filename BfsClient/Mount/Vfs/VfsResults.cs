@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>The reply to a Statfs.</summary>
 internal readonly record struct DriveStatistics(uint BlockBytes, uint NameMax, ulong Blocks, ulong BlocksFree,

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 

@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Windows;

@@ -1,4 +1,5 @@
 using System.Text;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 

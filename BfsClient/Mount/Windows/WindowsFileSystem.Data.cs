@@ -1,5 +1,7 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.Windows;

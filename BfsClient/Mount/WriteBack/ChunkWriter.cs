@@ -3,7 +3,8 @@ using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
+using BfsCore.Host.Chunks.Writing;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>A record lock of fcntl(2), or a whole-file lock of flock(2).</summary>
 /// <param name="Owner">The kernel's lock owner.</param>

@@ -1,8 +1,9 @@
 using System.Buffers.Binary;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Mount.WriteBack;
 

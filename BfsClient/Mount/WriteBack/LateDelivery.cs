@@ -3,6 +3,8 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Mount.WriteBack;
 

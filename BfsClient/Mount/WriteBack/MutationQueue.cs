@@ -1,7 +1,7 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
-using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,10 +1,9 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsClient.Mount.WriteBack;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>An open file or directory. As in POSIX, its operations run with the opener's credentials.</summary>
 internal sealed class OpenFile

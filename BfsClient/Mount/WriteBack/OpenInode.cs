@@ -1,4 +1,5 @@
 using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Mount.WriteBack;

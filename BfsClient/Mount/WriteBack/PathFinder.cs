@@ -2,6 +2,7 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 
 namespace BfsClient.Mount.WriteBack;
 

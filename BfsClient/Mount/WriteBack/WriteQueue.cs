@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,7 +1,8 @@
 using System.Buffers.Binary;
-using BfsCore.Messages;
+using BfsCore.Crypto;
+using BfsCore.Model.Configuration;
 
-namespace BfsCore.Crypto;
+namespace BfsCore.Messages.Authentication;
 
 /// <summary>
 /// A replica's session keys (§3.2.1, §4.3.1): for each other replica the key for messages to it (which that replica

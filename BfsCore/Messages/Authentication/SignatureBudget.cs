@@ -1,4 +1,4 @@
-namespace BfsCore.Crypto;
+namespace BfsCore.Messages.Authentication;
 
 /// <summary>
 /// Bounds the signature checks per tenth of a second that peers can cause (§5.5, pitfall 2). Checks requested under a

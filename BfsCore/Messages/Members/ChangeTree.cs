@@ -1,4 +1,6 @@
-namespace BfsCore;
+using BfsCore.Model.Configuration;
+
+namespace BfsCore.Messages.Members;
 
 /// <summary>A node of the <see cref="ChangeTree"/>: one known change.</summary>
 internal sealed class ChainLink(MemberChange? change, Digest digest)

@@ -1,7 +1,7 @@
-using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
-namespace BfsCore;
+namespace BfsCore.Messages.Members;
 
 /// <summary>
 /// Finds the present members from what replicas say, for a party without a current state: a client, a command, a

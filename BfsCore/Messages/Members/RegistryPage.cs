@@ -1,7 +1,8 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
+using BfsCore.Model.Configuration;
 
-namespace BfsCore;
+namespace BfsCore.Messages.Members;
 
 /// <summary>
 /// A part of a replica's durable <see cref="ClientRegistry"/>. A MEMBER-QUERY asks for it by a negative number, and

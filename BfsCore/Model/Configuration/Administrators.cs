@@ -1,7 +1,7 @@
 using System.Text;
 using BfsCore.Crypto;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>A named key that may sign changes.</summary>
 internal sealed record Administrator(string Name, ReadOnlyMemory<byte> PublicKey);

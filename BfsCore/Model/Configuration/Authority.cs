@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// Who may authorize which change at one point of the chain. It shares most of its data with its predecessor, so that a

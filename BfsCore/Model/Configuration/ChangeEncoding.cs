@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using BfsCore.Crypto;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// The two encodings of a <see cref="MemberChange"/>: its content, then its signatures. The basic one, which every

@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>What a <see cref="MemberChange"/> does. These numbers are stored: never change them.</summary>
 internal enum ChangeKind : byte

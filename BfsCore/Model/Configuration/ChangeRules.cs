@@ -1,7 +1,7 @@
 using System.Text;
 using BfsCore.Crypto;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// Checks whether a change's content is valid for the members before it, whoever has signed it. Execution depends on

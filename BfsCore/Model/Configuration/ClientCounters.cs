@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// The counters and sessions of a client carry a mark of its <see cref="ClientInfo.Generation"/> in their upper bits.

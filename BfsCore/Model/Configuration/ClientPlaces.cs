@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>Who has which of the clients' places (docs/internals/membership.md, "Places").</summary>
 internal static class ClientPlaces

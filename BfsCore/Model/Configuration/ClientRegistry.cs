@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// What clients have done without an administrator (docs/internals/membership.md, "The registry"). It has one record

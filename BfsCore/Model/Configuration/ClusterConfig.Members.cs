@@ -1,3 +1,5 @@
+using BfsCore.Model.Configuration;
+
 namespace BfsCore;
 
 // The administrators change a cluster while it runs (docs/internals/membership.md, "Members").

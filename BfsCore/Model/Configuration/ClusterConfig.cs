@@ -1,4 +1,6 @@
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsCore;
 

@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>How new data of large files is stored (docs/internals/chunks.md). Frozen numbers.</summary>
 internal enum DataLayout

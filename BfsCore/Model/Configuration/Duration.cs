@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>The one grammar of durations, for options and settings: 90s, 30m, 1h30m, 1.5 hours, 1w.</summary>
 internal static partial class Duration

@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>What the fault models are called in the cluster file, in options and in JSON.</summary>
 internal static class FaultModels

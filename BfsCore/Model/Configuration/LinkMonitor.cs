@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>The state of the link to one replica; all zero where nothing is known.</summary>
 /// <param name="BacklogBytes">What is queued for it beyond the next two congestion windows.</param>

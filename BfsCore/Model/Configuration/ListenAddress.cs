@@ -1,6 +1,6 @@
 using System.Net;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>A public host and port that lead to this machine through NAT, and where their replica listens.</summary>
 internal sealed record ListenAddress(string Host, int Port, IPEndPoint Listen)

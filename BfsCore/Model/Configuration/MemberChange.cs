@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using BfsCore.Crypto;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsCore;
 

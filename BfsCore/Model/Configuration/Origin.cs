@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>The state that a cluster was founded on, if that is another cluster's (docs/internals/state.md).</summary>
 /// <param name="Cluster">The identity of the earlier cluster.</param>

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// The last change of each subject. A movable change names that change as its basis, instead of naming its predecessor.

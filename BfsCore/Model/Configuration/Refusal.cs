@@ -1,4 +1,4 @@
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 internal enum RefusalReason
 {

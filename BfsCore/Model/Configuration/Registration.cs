@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using BfsCore.Crypto;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// A record of the <see cref="ClientRegistry"/>: the last client that has taken or lost a place without an

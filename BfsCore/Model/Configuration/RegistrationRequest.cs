@@ -1,6 +1,6 @@
 using BfsCore.Crypto;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>
 /// Asks for a record in the <see cref="ClientRegistry"/>: "REGISTER", the record, and the signatures of

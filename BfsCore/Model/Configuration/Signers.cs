@@ -1,6 +1,6 @@
 using BfsCore.Crypto;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>A signature of a change.</summary>
 /// <param name="Signer">An index into <see cref="Signers.Keys"/>.</param>

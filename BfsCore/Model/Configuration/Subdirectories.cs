@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>Paths on a drive, as changes and cluster files have them: "a/b", or "" for the root.</summary>
 internal static class Subdirectories

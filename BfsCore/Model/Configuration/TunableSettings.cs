@@ -1,7 +1,6 @@
 using System.Globalization;
-using BfsCore.Replication;
 
-namespace BfsCore;
+namespace BfsCore.Model.Configuration;
 
 /// <summary>A field of the cluster file that an agreed change may set while the cluster runs.</summary>
 /// <param name="Min">The lowest value of a change, apart from zero if that turns the feature off.</param>

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Model;
 
 namespace BfsSim.Byzantine;
 

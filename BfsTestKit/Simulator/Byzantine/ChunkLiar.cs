@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
 using BfsCore.Messages;
+using BfsCore.Net.Datagrams;
 
 namespace BfsSim.Byzantine;
 

@@ -1,6 +1,7 @@
 using BfsCore;
-using BfsCore.Crypto;
 using BfsCore.Messages;
+using BfsCore.Messages.Authentication;
+using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Nodes;

@@ -1,6 +1,6 @@
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
 
 namespace BfsSim.Byzantine;
 

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 
 namespace BfsSim.Checkers;

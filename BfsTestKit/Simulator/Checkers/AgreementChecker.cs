@@ -1,5 +1,6 @@
 using System.Numerics;
 using BfsCore;
+using BfsCore.Engine.Checkpoints;
 using BfsCore.Replication;
 using BfsSim.Nodes;
 

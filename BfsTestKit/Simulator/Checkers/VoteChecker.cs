@@ -1,8 +1,8 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
 
 namespace BfsSim.Checkers;
 

@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Engine.Core;
+using BfsCore.Host.Chunks;
 using BfsCore.Messages;
-using BfsCore.Replication;
 
 namespace BfsSim;
 

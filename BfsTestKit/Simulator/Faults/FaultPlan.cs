@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Model.Configuration;
 using BfsSim.Attacks;
 using BfsSim.Byzantine;
 using BfsSim.Checkers;

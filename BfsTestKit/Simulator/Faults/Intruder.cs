@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Crypto;
 using BfsCore.Messages;
+using BfsCore.Messages.Authentication;
 using BfsSim.Byzantine;
 using BfsSim.Checkers;
 using BfsSim.Network;

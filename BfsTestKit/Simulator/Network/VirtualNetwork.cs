@@ -1,4 +1,4 @@
-using BfsCore;
+using BfsCore.Model;
 using BfsSim.Byzantine;
 using BfsSim.Nodes;
 

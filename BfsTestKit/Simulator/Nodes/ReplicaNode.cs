@@ -1,9 +1,10 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting.Storage;
+using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Network;

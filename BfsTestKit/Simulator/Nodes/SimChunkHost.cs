@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
+using BfsCore.Net.Datagrams;
 
 namespace BfsSim.Nodes;
 

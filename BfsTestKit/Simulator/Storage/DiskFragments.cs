@@ -1,5 +1,6 @@
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Store;
 
 namespace BfsSim.Storage;
 

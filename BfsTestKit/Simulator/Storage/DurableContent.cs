@@ -1,6 +1,8 @@
 using BfsCore;
-using BfsCore.Hosting.Storage;
-using BfsCore.Replication;
+using BfsCore.Engine.Core;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
+using BfsCore.Storage.Log;
 
 namespace BfsSim.Storage;
 

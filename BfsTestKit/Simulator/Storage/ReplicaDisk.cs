@@ -1,9 +1,14 @@
 using BfsCore;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
-using BfsCore.Replication;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 using BfsCore.State;
+using BfsCore.Storage.Image;
+using BfsCore.Storage.Log;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsSim.Storage;

@@ -1,5 +1,6 @@
-using BfsCore.Hosting.Storage;
+using BfsCore.Platform;
 using BfsCore.State;
+using BfsCore.Storage;
 
 namespace BfsSim.Storage;
 

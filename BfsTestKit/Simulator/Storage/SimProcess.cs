@@ -1,4 +1,4 @@
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage;
 
 namespace BfsSim.Storage;
 

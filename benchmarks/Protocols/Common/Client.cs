@@ -1,4 +1,4 @@
-using BfsCore;
+using BfsCore.Model;
 using BfsCore.Replication;
 
 namespace BfsBench.Protocols;

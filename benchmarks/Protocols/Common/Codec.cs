@@ -7,6 +7,8 @@ using System.Text;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsBench.Protocols;
 

@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 
 namespace BfsBench.Protocols;

@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.Model;
 
 namespace BfsBench.Protocols;
 

@@ -4,6 +4,9 @@ using BfsBench.Protocols.Paxos;
 using BfsBench.Protocols.Register;
 using BfsBench.Protocols.Zyzzyva;
 using BfsCore;
+using BfsCore.Engine;
+using BfsCore.Engine.Core;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsSim.Network;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 
 namespace BfsBench.Protocols;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
-using BfsClient;
+using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 

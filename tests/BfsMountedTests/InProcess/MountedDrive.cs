@@ -1,5 +1,6 @@
 using System.Diagnostics;
-using BfsClient;
+using BfsClient.Mount;
+using BfsClient.Mount.Vfs;
 using BfsCore.Hosting;
 
 namespace BfsTests.Mounted.InProcess;

@@ -3,7 +3,8 @@ using System.IO.Compression;
 using System.Text;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
+using BfsCore.Net.Calls;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.Mounted.Library;
 

@@ -1,7 +1,9 @@
 using System.Numerics;
 using BfsCore;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Messages.Members;
+using BfsCore.Model.Configuration;
 using BfsSim.Faults;
 using BfsSim.Nodes;
 
@@ -50,7 +52,7 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
 
     /// <summary>Signs with these keys, whether they may sign or not.</summary>
     public static MemberChange Sign(MemberChange change,
-        IEnumerable<(int Index, BfsCore.Administrator Key)> signers) =>
+        IEnumerable<(int Index, BfsCore.Model.Configuration.Administrator Key)> signers) =>
         change.With([.. signers.OrderBy(signer => signer.Index).Select(signer =>
         {
             byte[] signature = new byte[ChangeEncoding.SignatureBytes];

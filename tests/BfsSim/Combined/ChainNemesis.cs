@@ -1,7 +1,9 @@
 using System.Globalization;
 using BfsCore;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsSim.Nodes;
 
 namespace BfsSim.Combined;

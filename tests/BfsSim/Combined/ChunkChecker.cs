@@ -1,6 +1,5 @@
-using BfsCore;
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages.Misbehavior;
 using BfsSim.Storage;
 

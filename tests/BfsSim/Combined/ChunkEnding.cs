@@ -1,5 +1,5 @@
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages;
 using BfsSim.Services;
 using BfsSim.Storage;

@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
 using BfsCore.Messages;
+using BfsCore.Net.Datagrams;
 
 namespace BfsSim.Combined;
 

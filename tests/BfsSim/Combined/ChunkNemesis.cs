@@ -2,7 +2,8 @@ using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsSim.Services;
 using BfsSim.Storage;
 

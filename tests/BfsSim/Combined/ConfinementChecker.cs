@@ -1,6 +1,7 @@
 using System.Text;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 
 namespace BfsSim.Combined;
 

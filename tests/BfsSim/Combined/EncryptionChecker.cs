@@ -1,6 +1,8 @@
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Files;
+using BfsReplica.FileService.Storage;
 using BfsSim.Services;
 using static BfsCore.FileProtocol.EncryptedBlocks;
 

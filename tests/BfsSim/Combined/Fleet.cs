@@ -1,5 +1,6 @@
 using BfsCore;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsSim.Byzantine;
 using BfsSim.Storage;
 

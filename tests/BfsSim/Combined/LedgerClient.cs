@@ -1,7 +1,10 @@
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
 using BfsCore.Messages;
+using BfsCore.Messages.Members;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsSim.Network;
 using BfsSim.Nodes;
 

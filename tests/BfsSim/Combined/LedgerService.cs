@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Model;
 using BfsCore.State;
 using BfsSim.Services;
 

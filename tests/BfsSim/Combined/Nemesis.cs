@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 using BfsSim.Byzantine;
 using BfsSim.Nodes;
 using BfsSim.Storage;

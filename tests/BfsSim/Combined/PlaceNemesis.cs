@@ -2,7 +2,8 @@ using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsSim.Byzantine;
 
 namespace BfsSim.Combined;

@@ -1,6 +1,8 @@
 using BfsCore;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
 using BfsSim.Byzantine;
 using BfsSim.Network;
 

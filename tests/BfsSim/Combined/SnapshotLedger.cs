@@ -1,5 +1,6 @@
 using BfsCore;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Diagnostics;
 using BfsSim.Services;
 
 namespace BfsSim.Combined;

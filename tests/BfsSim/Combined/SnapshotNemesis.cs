@@ -1,7 +1,7 @@
-using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsSim.Nodes;
 using BfsSim.Services;
 

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 
 namespace BfsSim.Services;
 

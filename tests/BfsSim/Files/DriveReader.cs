@@ -2,7 +2,9 @@ using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 
 namespace BfsSim.Services;
 

@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
 using BfsSim.Attacks;
 using BfsSim.Byzantine;
 using BfsSim.Checkers;

@@ -2,7 +2,8 @@ using System.Collections.Immutable;
 using System.Text;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService;
 
 namespace BfsSim.Services;
 

@@ -1,6 +1,8 @@
 using BfsCore;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Diagnostics;
 using BfsSim.Nodes;
 using BfsSim.Services;
 

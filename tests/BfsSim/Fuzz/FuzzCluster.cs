@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;

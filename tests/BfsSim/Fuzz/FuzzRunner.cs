@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
 using BfsSim.Services;
 using Spectre.Console;
@@ -26,7 +27,7 @@ public sealed class FuzzRunner(long seed, int threads)
     private readonly long[] _drops = new long[64];
     private readonly Tally _delegations = new();
     private readonly FuzzEpisode?[] _running = new FuzzEpisode?[threads];
-    private static readonly int DropReasons = Enum.GetValues<BfsCore.Replication.DropReason>().Length;
+    private static readonly int DropReasons = Enum.GetValues<DropReason>().Length;
     private long _next;
     private long _inputs;
     private long _views;
@@ -141,7 +142,7 @@ public sealed class FuzzRunner(long seed, int threads)
             _transfers += replica.Counters.StateTransfers;
             for (int i = 0; i < DropReasons; i++)
             {
-                _drops[i] += replica.Counters.Dropped((BfsCore.Replication.DropReason)i);
+                _drops[i] += replica.Counters.Dropped((DropReason)i);
             }
         }
         _delegations.Add(episode.Delegations);
@@ -176,7 +177,7 @@ public sealed class FuzzRunner(long seed, int threads)
         console.WriteLine("sent by the cluster: " + string.Join(", ", Enum.GetValues<MessageTag>()
             .Where(t => _byTag[(int)t] > 0).Select(t => $"{t} {_byTag[(int)t]:N0}")));
         console.WriteLine("refused by replicas: " + string.Join(", ", Enumerable.Range(0, DropReasons)
-            .Where(i => _drops[i] > 0).Select(i => $"{(BfsCore.Replication.DropReason)i} {_drops[i]:N0}")));
+            .Where(i => _drops[i] > 0).Select(i => $"{(DropReason)i} {_drops[i]:N0}")));
         console.WriteLine("partial delegations: " + string.Join(", ",
             DelegationChecker.Events.Select(what => $"{_delegations[Holders.NameOf(what)]:N0} {what}")));
         foreach ((FuzzFailure failure, int count) in _failures.Values)

@@ -1,9 +1,12 @@
 using System.Text;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine.Core;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Datagrams;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Nodes;

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;

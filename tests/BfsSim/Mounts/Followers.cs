@@ -1,5 +1,6 @@
-using BfsCore;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsSim.Mounts.Kernel;
 
 namespace BfsSim.Mounts;

@@ -1,12 +1,12 @@
 using System.Runtime.ExceptionServices;
-using BfsClient;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
-using BfsCore.Replication;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService;
 using BfsSim.Combined;
 using BfsSim.Mounts.Kernel;
 using BfsSim.Network;

@@ -1,6 +1,4 @@
 using System.Text;
-using BfsClient;
-using BfsClient.Fuse;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
@@ -9,7 +7,8 @@ using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
+using BfsCore.Model.Configuration;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 using BfsSim.Network;

@@ -1,6 +1,6 @@
-using BfsClient;
-using BfsCore;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsSim.Mounts.Checks;
 
 namespace BfsSim.Mounts;

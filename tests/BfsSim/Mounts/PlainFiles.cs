@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Kernel;
 

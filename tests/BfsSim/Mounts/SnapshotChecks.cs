@@ -1,4 +1,5 @@
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;

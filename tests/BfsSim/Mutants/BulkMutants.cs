@@ -8,7 +8,7 @@ internal static class BulkMutants
     public static Mutant[] All { get; } =
     [
         new("bulk-version", "no bulk request is accepted before all builds can read it", Source,
-            Engine("StateMachine/StateMachine"), "m.Replies.Version) >= ProtocolFeatures.BulkRequests",
+            Engine("ReplicatedState/StateMachine"), "m.Replies.Version) >= ProtocolFeatures.BulkRequests",
             "m.Replies.Version) >= 0")
         {
             Test = "BulkRequestTests.A_bulk_request_is_not_ordered_until_all_builds_can_read_it",
@@ -26,5 +26,5 @@ internal static class BulkMutants
         },
     ];
 
-    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+    private static string Engine(string component) => $"BfsCore/Engine/{component}.cs";
 }

@@ -61,5 +61,5 @@ internal static class ChunkMutants
         },
     ];
 
-    private static string Host(string component) => $"BfsCore/Hosting/Chunks/{component}.cs";
+    private static string Host(string component) => $"BfsCore/Host/Chunks/{component}.cs";
 }

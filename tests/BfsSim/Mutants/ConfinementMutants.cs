@@ -37,7 +37,7 @@ internal static class ConfinementMutants
             Test = "RegistryTests.A_replayed_request_does_not_admit_a_guest_that_has_lapsed",
         },
         new("place-keys", "a place's next holder ends the keys of its predecessor", Places,
-            "BfsCore/Replication/Core/Peers.cs", "keys.Replace(was, now);", "")
+            "BfsCore/Engine/Core/Peers.cs", "keys.Replace(was, now);", "")
         {
             Test = "ReusedPlaceTests.The_replicas_discard_the_session_keys_of_the_previous_holder",
         },
@@ -49,12 +49,12 @@ internal static class ConfinementMutants
             Test = "ReusedPlaceTests.A_NEW_KEY_of_an_earlier_generation_is_refused_even_under_the_same_public_key",
         },
         new("place-forget", "a place's next holder inherits no locks, orphans or delegation", Places,
-            "BfsCore/Replication/StateMachine/StateMachine.cs", "service.Forget(ContextOf(admitted.Id, rights: null));",
+            "BfsCore/Engine/ReplicatedState/StateMachine.cs", "service.Forget(ContextOf(admitted.Id, rights: null));",
             "")
         {
             Test = "ReusedPlaceTests.The_service_is_told_to_forget_the_previous_holder",
         },
     ];
 
-    private static string Snfsd(string component) => $"BfsReplica/Snfsd/{component}.cs";
+    private static string Snfsd(string component) => $"BfsReplica/FileService/{component}.cs";
 }

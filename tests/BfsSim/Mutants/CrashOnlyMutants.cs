@@ -18,12 +18,12 @@ internal static class CrashOnlyMutants
             Test = "ClientSlotTests.A_durable_result_of_a_crash_only_cluster_is_on_the_disks_of_a_majority",
         },
         new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
-            Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false")
+            Engine("Views/AcceptedHistory"), "binds: true", "binds: false")
         {
             Test = "ViewstampedTests.A_view_change_names_the_batches_that_its_sender_has_accepted",
         },
         new("crash-log-reported", "a batch is logged before a VIEW-CHANGE names it", Source,
-            Engine("ViewChange/OwnViewChange"), "history.LogNamedBatches();", "")
+            Engine("Views/OwnViewChange"), "history.LogNamedBatches();", "")
         {
             Test = "ViewstampedTests.A_batch_that_a_non_voting_replica_has_accepted_and_reported_outlives_its_process",
         },
@@ -43,16 +43,16 @@ internal static class CrashOnlyMutants
             Test = "ViewstampedTests.A_replaced_replica_that_still_runs_prevents_no_cold_restart",
         },
         new("crash-damaged-log", "a replica whose log is damaged is blank", Source,
-            "BfsCore/Hosting/Replicas/ReplicaStorage.cs",
+            "BfsCore/Host/ReplicaStorage.cs",
             "_votes.HasLostRecords && !_toleratesLiars", "_votes.HasLostRecords && _toleratesLiars")
         {
             Test = "ReplicaStartTests.A_replica_whose_log_is_damaged_is_blank_in_a_crash_only_cluster",
         },
         new("unreadable-journal", "an unreadable journal counts as incomplete", "state.md, Starting",
-            "BfsCore/Hosting/Storage/Image/FoundImage.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
+            "BfsCore/Storage/Image/FoundImage.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
         new("unreadable-meta", "an unreadable state.meta counts as damaged", "state.md, Starting",
-            "BfsCore/Hosting/Storage/Image/StateDisk.cs", "return new byte[bytes.Length];", "throw;"),
+            "BfsCore/Storage/Image/StateDisk.cs", "return new byte[bytes.Length];", "throw;"),
     ];
 
-    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+    private static string Engine(string component) => $"BfsCore/Engine/{component}.cs";
 }

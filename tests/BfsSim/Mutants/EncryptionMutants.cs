@@ -6,11 +6,11 @@ internal static class EncryptionMutants
     private const string Blocks = "encryption.md, Blocks", NewKeys = "encryption.md, New keys";
     private const string Replicas = "file-protocol.md, Encrypted directories";
     private const string Cipher = "BfsCore/FileEncryption/FileCipher.cs";
-    private const string Rules = "BfsReplica/Snfsd/Access/EncryptionRules.cs";
+    private const string Rules = "BfsReplica/FileService/Access/EncryptionRules.cs";
     private const string Keyrings = "BfsClient/Mount/Vfs/KeyringOperations.cs";
     private const string WriteKeys = "BfsClient/Mount/Vfs/WriteKeys.cs";
-    private const string KeyOperations = "BfsReplica/Snfsd/Operations/KeyOperations.cs";
-    private const string Restores = "BfsReplica/Snfsd/Snapshots/RestoreKeyrings.cs";
+    private const string KeyOperations = "BfsReplica/FileService/Operations/KeyOperations.cs";
+    private const string Restores = "BfsReplica/FileService/Snapshots/RestoreKeyrings.cs";
     private const string Pins = "encryption.md, Pins", Keeping = "encryption.md, Keyrings at the replicas";
     private const string RandomTest = "AdministrationTests.Random_commands_keep_secrets_secret_and_files_readable";
     private const string BlockTest = "FormatTests.A_block_decrypts_only_unchanged_and_in_its_place";
@@ -44,7 +44,7 @@ internal static class EncryptionMutants
             Profile = SimProfiles.EncryptionName,
         },
         new("encrypted-boundary", "replicas refuse a move into or out of an encrypted directory", Replicas,
-            "BfsReplica/Snfsd/Operations/RenameOperation.cs",
+            "BfsReplica/FileService/Operations/RenameOperation.cs",
             "if (!from.Encryption.SharesKeysWith(to.Encryption)) { return Errno.EXDEV; }", "")
         {
             Profile = SimProfiles.EncryptionName,
@@ -55,7 +55,7 @@ internal static class EncryptionMutants
             Test = RefusalTest,
         },
         new("block-version", "a block is replaced only in the version that its writer saw", "encryption.md, Writing",
-            "BfsReplica/Snfsd/Operations/BlockOperation.cs",
+            "BfsReplica/FileService/Operations/BlockOperation.cs",
             "VersionAt(inode, index) != VersionOf(conditions.Bytes(16))", "conditions.Bytes(16).IsEmpty")
         {
             Profile = SimProfiles.EncryptionName,
@@ -88,7 +88,7 @@ internal static class EncryptionMutants
             Profile = SimProfiles.EncryptionName,
         },
         new("move-root", "a directory that holds a root gives mv no EXDEV", Pins,
-            "BfsReplica/Snfsd/Operations/RenameOperation.cs", "MayHoldRoot(a.Source) ? Errno.EPERM",
+            "BfsReplica/FileService/Operations/RenameOperation.cs", "MayHoldRoot(a.Source) ? Errno.EPERM",
             "MayHoldRoot(a.Source) ? Errno.EXDEV")
         {
             Test = RandomTest,
@@ -115,13 +115,13 @@ internal static class EncryptionMutants
             Test = RandomTest,
         },
         new("restore-keyring", "a restored root gets its last keyring", Keeping,
-            "BfsReplica/Snfsd/Snapshots/FileRestorer.cs", "last.IsWellFormed ? last.Bytes : wanted.Bytes",
+            "BfsReplica/FileService/Snapshots/FileRestorer.cs", "last.IsWellFormed ? last.Bytes : wanted.Bytes",
             "wanted.IsWellFormed ? wanted.Bytes : last.Bytes")
         {
             Test = RandomTest,
         },
         new("restore-grants", "a restore leaves a root's keyring alone", Keeping,
-            "BfsReplica/Snfsd/Snapshots/FileRestorer.cs",
+            "BfsReplica/FileService/Snapshots/FileRestorer.cs",
             "if (volume.Has(Feature.LastingKeyrings) ? present.IsWellFormed : !wanted.Continues(present)) { return; } "
                 + "KeyringLayout last = volume.Keyrings.Successor(live.Encryption, wanted);",
             "if (!wanted.Continues(present)) { return; } KeyringLayout last = present.IsWellFormed ? default "

@@ -6,15 +6,15 @@ public static partial class MutantList
     private static readonly Mutant[] _combined =
     [
         new("replay-members", "execution follows the members that the state names, on every path",
-            "membership.md, Members", Engine("StateMachine/StateMachine"), "members.Follow(Replies.Members.Digest);",
+            "membership.md, Members", Engine("ReplicatedState/StateMachine"), "members.Follow(Replies.Members.Digest);",
             ""),
         new("members-missing", "execution waits for a member change that the state names", "membership.md, Members",
-            Engine("StateMachine/StateMachine"), "IsWhole && members.Missing.IsZero", "IsWhole"),
+            Engine("ReplicatedState/StateMachine"), "IsWhole && members.Missing.IsZero", "IsWhole"),
         new("members-durable", "a member change is confirmed only when it is durable", "membership.md, Members",
-            Engine("SystemOperations/MemberConfirmation"), "seq <= machine.LastCommitted && seq <= disk.Durable",
+            Engine("Administration/MemberConfirmation"), "seq <= machine.LastCommitted && seq <= disk.Durable",
             "seq <= machine.LastCommitted && disk is not null"),
         new("retired-request", "a retired key's request is not executed for the successor", "membership.md, Members",
-            Engine("StateMachine/StateMachine"), "_version < ProtocolFeatures.Incarnations ||", "true ||")
+            Engine("ReplicatedState/StateMachine"), "_version < ProtocolFeatures.Incarnations ||", "true ||")
         {
             Test = "MemberReplayTests.A_replaced_machine_cannot_use_up_its_successor_s_counters",
         },
@@ -24,7 +24,7 @@ public static partial class MutantList
             Test = "MemberReplayTests.A_request_for_a_change_that_a_fetched_state_contains_ends_no_view",
         },
         new("replica-chain", "a replica that missed replacements follows the signed chain", "membership.md, Members",
-            Engine("SystemOperations/MemberConfirmation"),
+            Engine("Administration/MemberConfirmation"),
             "_follower.Hear(answer, seeksSurvivor ? rollCall : null, core.NowMicros)", "[]")
         {
             Test = "AbsentMemberTests.A_replica_with_a_new_disk_rejoins_after_others_were_replaced",
@@ -44,7 +44,7 @@ public static partial class MutantList
             Test = "AuthorityTests.A_hand_over_retires_the_keys_and_the_basic_encoding",
         },
         new("invitation-expiry", "an acceptance that is ordered after its expiry does nothing",
-            "membership.md, Who signs", Engine("SystemOperations/MemberOperation"),
+            "membership.md, Who signs", Engine("Administration/MemberOperation"),
             "change.IsTooLateAt(timeNanos)", "change.IsTooLateAt(long.MinValue)"),
         new("invitation-once", "an invitation ends when it is used or withdrawn", "membership.md, Who signs",
             "BfsCore/Model/Configuration/Authority.cs",
@@ -86,7 +86,7 @@ public static partial class MutantList
             Test = "LostOperationsTests.A_durable_request_waits_for_the_reply_to_one_that_was_executed_before_it",
         },
         new("handle-reuse", "file handles are not reused after a power failure", "durability.md, After a power failure",
-            "BfsReplica/Snfsd/Files/InodeFactory.cs",
+            "BfsReplica/FileService/Files/InodeFactory.cs",
             "Generations.Next(volume, caller.ClockNanos, caller.StepBackNanos)",
             "volume.ChangeSuper().NextGeneration++")
         {
@@ -110,25 +110,25 @@ public static partial class MutantList
             Seeds = 5000,
         },
         new("survivor-undo", "a replica that kept its power undoes what a cold restart dropped",
-            "durability.md, After a power failure", Engine("ViewChange/ViewEntry"), "rollback.UndoCommitted(newView);",
+            "durability.md, After a power failure", Engine("Views/ViewEntry"), "rollback.UndoCommitted(newView);",
             "")
         {
             Test = "ColdRestartTests.A_replica_that_kept_its_power_undoes_what_the_others_lost",
         },
         new("learned-named", "a VIEW-CHANGE names all executed batches", "durability.md, After a power failure",
-            Engine("ViewChange/ViewExit"), "history.AddExecutedBatches();", "")
+            Engine("Views/ViewExit"), "history.AddExecutedBatches();", "")
         {
             Stops = true,
             Seeds = 5000,
         },
         new("left-out-votes", "a voting replica gives up a stable checkpoint that a view leaves out",
-            "durability.md, After a power failure", Engine("ViewChange/HistoryRollback"),
+            "durability.md, After a power failure", Engine("Views/HistoryRollback"),
             "entry.View < core.View.Current &&", "entry.View > core.View.Current &&")
         {
             Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
         },
         new("left-out-silent", "a non-voting replica gives up a stable checkpoint that a view leaves out",
-            "durability.md, After a power failure", Engine("ViewChange/ViewStart"),
+            "durability.md, After a power failure", Engine("Views/ViewStart"),
             "&& last < reported;", "&& last < start;")
         {
             Test = "PowerFailureSafetyTests.A_replica_gives_up_a_stable_checkpoint_that_a_view_leaves_out",
@@ -176,22 +176,22 @@ public static partial class MutantList
             Test = "LeftOutTransferTests.Announcements_of_two_others_end_the_doubt",
         },
         new("missed-view", "a replica follows f+1 others that work in a later view", "agreement.md, View changes",
-            Engine("ViewChange/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N")
+            Engine("Views/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N")
         {
             Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
         },
         new("missed-view-quorum", "one status moves no replica to a later view", "agreement.md, View changes",
-            Engine("ViewChange/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length >= 1")
+            Engine("Views/MissedView"), "ahead.Length >= core.Quorums.Weak", "ahead.Length >= 1")
         {
             Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
         },
         new("missed-view-timer", "a replica that cannot enter the others' view times out", "agreement.md, View changes",
-            Engine("ViewChange/MissedView"), ".Length >= core.Quorums.RestOfQuorum", ".Length > core.N")
+            Engine("Views/MissedView"), ".Length >= core.Quorums.RestOfQuorum", ".Length > core.N")
         {
             Test = "ViewEntryTests.A_rebuilt_replica_joins_others_that_have_no_view_changes",
         },
         new("late-copies", "a backup drops late copies of a replica's request", "membership.md, Versions",
-            Engine("SystemOperations/SystemRequests"), "core.NowMicros < untilMicros", "untilMicros < 0")
+            Engine("Administration/SystemRequests"), "core.NowMicros < untilMicros", "untilMicros < 0")
         {
             Test = "VersionTests.Late_copies_of_the_request_do_not_keep_the_replicas_busy",
         },
@@ -203,20 +203,20 @@ public static partial class MutantList
                 + "A_replica_takes_back_its_votes_above_its_log_also_after_it_has_entered_a_view",
         },
         new("mark-view", "a durability mark makes batches safe in its own view only",
-            "durability.md, What is on the disks", Engine("Durability/DurabilityMark"),
+            "durability.md, What is on the disks", Engine("Syncing/DurabilityMark"),
             "views.Accepts(View) ? Seq : default", "Seq")
         {
             Seeds = 5000,
         },
         new("mark-lowered", "a durability mark does not outlive its batches", "durability.md, What is on the disks",
-            Engine("Durability/DurabilityMark"), "if (Seq > seq)", "if (Seq.Value < 0)")
+            Engine("Syncing/DurabilityMark"), "if (Seq > seq)", "if (Seq.Value < 0)")
         {
             Test = "ComponentTests.The_durability_mark_waits_once_for_the_last_disk_and_goes_down_with_its_batches",
         },
         new("image-safe", "a request in an image is not safe by that alone", "durability.md, What is on the disks",
-            Engine("StateMachine/StateMachine"), "_inherited = pages.LastCheckpoint", "_inherited = default"),
+            Engine("ReplicatedState/StateMachine"), "_inherited = pages.LastCheckpoint", "_inherited = default"),
         new("delayed-safe", "a reply that waited for leases is checked against the disks again",
-            "durability.md, What is on the disks", Engine("Durability/DurableReplies"),
+            "durability.md, What is on the disks", Engine("Syncing/DurableReplies"),
             "if (MustWait(place, _answering.GetValueOrDefault(place).Durable)) { SendReady(); } else",
             "if (!_waiting.ContainsKey(place))")
         {
@@ -235,13 +235,13 @@ public static partial class MutantList
             Test = "ColdRestartTests.Batches_that_a_silent_replica_executed_before_it_knew_its_bound_are_replayed",
         },
         new("clock-back", "agreed dates follow clocks that are set back", "agreement.md, Time",
-            Engine("StateMachine/BatchTime"),
+            Engine("ReplicatedState/BatchTime"),
             "proposed < Clock - (SkewsOfCorrection * (config.MaxClockSkewMillis * 1_000_000L))", "false"),
         new("clock-forward", "a clock that is set forward does not expire timeouts", "agreement.md, Time",
-            Engine("StateMachine/BatchTime"), "Math.Clamp(clock - Clock, 1, MaxStepNanos)",
+            Engine("ReplicatedState/BatchTime"), "Math.Clamp(clock - Clock, 1, MaxStepNanos)",
             "Math.Max(clock - Clock, 1)"),
         new("clock-recovery", "recoveries go on after clocks are set back", "agreement.md, Time",
-            Engine("SystemOperations/RecoveryOperation"), "is > -IntervalNanos and < IntervalNanos", "< IntervalNanos")
+            Engine("Administration/RecoveryOperation"), "is > -IntervalNanos and < IntervalNanos", "< IntervalNanos")
         {
             Test = "ClockCorrectionTests.A_replica_recovers_again_after_the_clocks_were_set_back",
         },

@@ -19,13 +19,13 @@ public static partial class MutantList
             Test = "ViewChangeTests.A_tentative_execution_is_undone_if_the_new_view_has_another_batch_at_its_number",
         },
         new("rollback-service", "a rollback tells the service, which drops what it derived from the state",
-            "§5.1.2, pitfall 26", Engine("StateMachine/StateMachine"), "pages.RollbackTo(checkpoint); if (IsWhole)",
+            "§5.1.2, pitfall 26", Engine("ReplicatedState/StateMachine"), "pages.RollbackTo(checkpoint); if (IsWhole)",
             "pages.RollbackTo(checkpoint); if (IsWhole && Diverged)")
         {
             Test = "DerivedStateTests.A_rollback_makes_the_service_read_its_state_again",
         },
         new("rollback-needed", "a tentative execution stays only if the new view chose it", "§5.1.2",
-            Engine("ViewChange/HistoryRollback"),
+            Engine("Views/HistoryRollback"),
             "!newView.Decides(machine.LastExecuted, core.Log.Find(machine.LastExecuted)?.Digest ?? default)",
             "(machine.LastExecuted <= newView.Checkpoint || machine.LastExecuted > newView.Checkpoint + "
                 + "newView.BatchCount)")

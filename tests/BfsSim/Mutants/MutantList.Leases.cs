@@ -8,7 +8,7 @@ public static partial class MutantList
     private static readonly Mutant[] _leases =
     [
         new("lease-wait", "no reply shows a change before the caches of lease holders are invalidated",
-            "leases.md, Leases", Engine("StateMachine/LeaseTable"),
+            "leases.md, Leases", Engine("ReplicatedState/LeaseTable"),
             "awaited.IsPendingAt(holder) || holder.FirstPending <= _everything", "holder.FirstPending < 0"),
         new("lease-reads", "nor does a read", "leases.md, Leases", Engine("Clients/ReadOnlyRequests"),
             "MustWait(leases.Executed(client))", "MustWait(leases.Executed(client) with { Clients = 0 })")
@@ -16,7 +16,7 @@ public static partial class MutantList
             Test = "LeaseTests.A_change_is_invisible_until_the_clients_that_cached_the_old_value_know_of_it",
         },
         new("lease-restart", "a replica that may have forgotten promises answers when they have ended",
-            "leases.md, Leases", Engine("StateMachine/LeaseTable"), "bool must = _nowMicros < _quietUntilMicros;",
+            "leases.md, Leases", Engine("ReplicatedState/LeaseTable"), "bool must = _nowMicros < _quietUntilMicros;",
             "bool must = _nowMicros < 0;")
         {
             Test = "LeaseTests.A_replica_that_started_again_answers_when_all_that_it_can_have_promised_has_ended",
@@ -27,7 +27,7 @@ public static partial class MutantList
             Test = "LeaseTests.A_replica_that_fetched_its_state_says_that_everything_changed",
         },
         new("lease-again", "a lease that is requested again releases no reply", "leases.md, Leases",
-            Engine("StateMachine/LeaseTable"), "holder.Incarnation = NewIncarnation();",
+            Engine("ReplicatedState/LeaseTable"), "holder.Incarnation = NewIncarnation();",
             "holder.Begin(NewIncarnation(), _nowMicros);")
         {
             Test = "LeaseTableTests.A_lease_asked_for_again_releases_no_reply",

@@ -12,7 +12,7 @@ public static partial class MutantList
             Profile = SimProfiles.ReturningName,
         },
         new("late-changes", "a late change does not undo what others have done since", "file-protocol.md, Changes",
-            "BfsReplica/Snfsd/Access/Caller.cs",
+            "BfsReplica/FileService/Access/Caller.cs",
             "IsLate && (HasMissedChangeOf(inode) || inode.IsReserved);",
             "IsLate && inode.Mode == 0;")
         {
@@ -55,7 +55,7 @@ public static partial class MutantList
             Stops = true,
         },
         new("lease-delays", "what others wait for the holder of a lease adds up", "leases.md, Leases",
-            Engine("StateMachine/LeaseTable"), "return before + waited > DelayBudgetMicros;",
+            Engine("ReplicatedState/LeaseTable"), "return before + waited > DelayBudgetMicros;",
             "return waited > DelayBudgetMicros;")
         {
             Profile = SimProfiles.SlowdownName,
@@ -92,7 +92,7 @@ public static partial class MutantList
             Stops = true,
         },
         new("replaced-votes", "what a replaced replica voted for counts only in complete certificates",
-            "membership.md, Members", Engine("SystemOperations/MemberConfirmation"),
+            "membership.md, Members", Engine("Administration/MemberConfirmation"),
             "core.Agenda.PostKeyRefresh();", "")
         {
             Test = "MemberTests.A_message_of_a_replaced_replica_completes_no_certificate",

@@ -6,16 +6,16 @@ public static partial class MutantList
     private static readonly Mutant[] _liveness =
     [
         new("head-timer", "a backup waits only so long for a signed request", "§2.3.5, pitfall 10",
-            Engine("ViewChange/RequestTimer"), "isOverdue = authenticator.IsProven(request);",
+            Engine("Views/RequestTimer"), "isOverdue = authenticator.IsProven(request);",
             "authenticator.IsProven(request);"),
-        new("commit-timer", "a batch in flight must commit in time", "pitfall 13", Engine("ViewChange/ViewTimer"),
+        new("commit-timer", "a batch in flight must commit in time", "pitfall 13", Engine("Views/ViewTimer"),
             "inFlight && machine.IsWhole", "inFlight && !machine.IsWhole")
         {
             Test = "ViewChangeTests.A_view_ends_if_a_tentative_batch_does_not_commit_in_time",
         },
         new("new-view-timer", "a view change that brings no new view in time is followed by the next", "§2.3.5",
-            Engine("ViewChange/NewViews"), "core.Timeouts.ExpectNewView(core.NowMicros);", ""),
-        new("join-others", "a replica joins f+1 others that left", "§2.3.5", Engine("ViewChange/ViewChangeStore"),
+            Engine("Views/NewViews"), "core.Timeouts.ExpectNewView(core.NowMicros);", ""),
+        new("join-others", "a replica joins f+1 others that left", "§2.3.5", Engine("Views/ViewChangeStore"),
             "ahead.Length >= core.Quorums.Weak", "ahead.Length > core.N")
         {
             Test = "ComponentTests.A_replica_joins_the_lowest_view_that_f_plus_one_others_have_left_for",
@@ -33,7 +33,7 @@ public static partial class MutantList
             Test = "ViewEntryTests.Lost_view_changes_are_sent_again_before_any_timeout",
         },
         new("help-into-view", "a replica in an earlier view is sent the view-changes it lacks", "§5.2, pitfall 23",
-            Engine("ViewChange/OwnViewChange"), "if (Sent is { } message)", "if (Sent is { Length: 0 } message)")
+            Engine("Views/OwnViewChange"), "if (Sent is { } message)", "if (Sent is { Length: 0 } message)")
         {
             Test = "RetransmissionTests.A_replica_that_missed_a_view_change_is_helped_into_the_view",
         },
@@ -78,23 +78,23 @@ public static partial class MutantList
             Test = "RetransmissionTests.A_backup_relays_a_small_or_retransmitted_request_to_the_primary",
         },
         new("retained-start", "retained batches replace the transfer of a view's start", "agreement.md",
-            Engine("ViewChange/ViewStart"), "transfers.Target <= start && transfers.MayAbandon", "false")
+            Engine("Views/ViewStart"), "transfers.Target <= start && transfers.MayAbandon", "false")
         {
             Test = "PlausibleNumberTests.A_liar_s_entry_in_p_does_not_stall_a_cold_restart",
         },
         new("doubt-keeps-transfer", "a replica in doubt keeps the transfer of a view's start", "agreement.md",
-            Engine("ViewChange/ViewStart"), "isRetained && !machine.IsInDoubt", "isRetained")
+            Engine("Views/ViewStart"), "isRetained && !machine.IsInDoubt", "isRetained")
         {
             Test = "PlausibleNumberTests."
                 + "A_new_primary_abandons_the_transfer_of_a_retained_checkpoint_unless_it_is_in_doubt",
         },
         new("forced-primary", "a forced primary leaves out no VIEW-CHANGE", "agreement.md",
-            Engine("ViewChange/ViewStart"), "core.Marks.Low || core.Mode.BelievesAnyOne", "core.Marks.Low")
+            Engine("Views/ViewStart"), "core.Marks.Low || core.Mode.BelievesAnyOne", "core.Marks.Low")
         {
             Test = "PlausibleNumberTests.A_forced_primary_leaves_out_no_view_change",
         },
         new("invented-p-entry", "one liar's P does not keep a new primary from deciding", "§3.2.4",
-            Engine("ViewChange/NewViews"), "TryDecide(inside);", "")
+            Engine("Views/NewViews"), "TryDecide(inside);", "")
         {
             Test = "PlausibleNumberTests.A_liar_s_entry_in_p_does_not_make_a_new_primary_wait_for_a_stable_checkpoint",
         },

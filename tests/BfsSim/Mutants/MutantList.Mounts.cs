@@ -4,7 +4,8 @@ namespace BfsSim.Mutants;
 public static partial class MutantList
 {
     private const string CacheFiles = "BfsClient/Mount/Cache/", WriteBackFiles = "BfsClient/Mount/WriteBack/",
-        VfsFiles = "BfsClient/Mount/Vfs/", FuseFiles = "BfsClient/Mount/Fuse/", ServiceFiles = "BfsReplica/Snfsd/";
+        VfsFiles = "BfsClient/Mount/Vfs/", FuseFiles = "BfsClient/Mount/Fuse/",
+        ServiceFiles = "BfsReplica/FileService/";
 
     private const string LockGuarantee = "using.md, Several machines", OpenGuarantee = "using.md, close-to-open",
         KeptGuarantee = "client-cache.md, Power failures", ConflictGuarantee = "semantics.md, Conflicts";
@@ -234,7 +235,7 @@ public static partial class MutantList
         new("unmount-saves-nothing", "an unmount saves its undelivered changes for the next mount", ConflictGuarantee,
             $"{WriteBackFiles}LateDelivery.cs", "store?.Write(saved);", ""),
         new("eviction-does-not-fence", "the replicas refuse an evicted mount", "file-protocol.md",
-            "BfsReplica/Snfsd/Sessions/EndedSessions.cs",
+            "BfsReplica/FileService/Sessions/EndedSessions.cs",
             "=> volume.Super.Evicted.Contains(client);", "=> client < 0;")
         {
             Test = "EndingTests.An_evicted_client_can_recall_the_drive_in_order_to_mount_again",

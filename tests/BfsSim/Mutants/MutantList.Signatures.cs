@@ -8,7 +8,7 @@ public static partial class MutantList
     private static readonly Mutant[] _signatures =
     [
         new("certificates", "a view-change counts only if it proves what it says", "§2.3.5",
-            Engine("ViewChange/ViewExit"), "!proofs.ProvesItsFacts(viewChange)", "proofs is null")
+            Engine("Views/ViewExit"), "!proofs.ProvesItsFacts(viewChange)", "proofs is null")
         {
             Test = "CertificateTests.A_stable_certificate_is_not_forged",
         },
@@ -18,7 +18,7 @@ public static partial class MutantList
             Test = "CertificateTests.A_prepared_certificate_is_not_forged",
         },
         new("latest-certificate", "the certificate of the highest view decides", "§2.3.5",
-            Engine("ViewChange/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)")
+            Engine("Views/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)")
         {
             Test = "CertificatesRuleTests.The_certificate_of_the_highest_view_decides",
         },

@@ -3,7 +3,7 @@ namespace BfsSim.Mutants;
 /// <summary>State transfer, and what a replica knows after its process has ended.</summary>
 public static partial class MutantList
 {
-    private const string TransferFile = "BfsCore/Replication/Checkpoints/StateTransfer.cs";
+    private const string TransferFile = "BfsCore/Engine/Checkpoints/StateTransfer.cs";
 
     private static readonly Mutant[] _state =
     [
@@ -36,7 +36,7 @@ public static partial class MutantList
             Engine("Core/Voter"), "wal.Prepared(entry);", ""),
         new("log-left", "the VIEW-CHANGE is written down before it is sent", "pitfall 33", Engine("Core/Voter"),
             "wal.Messages(VoteRecordKind.Left, [message, receipts]);", ""),
-        new("log-entered", "the view that was entered is written down", "pitfall 33", Engine("ViewChange/ViewEntry"),
+        new("log-entered", "the view that was entered is written down", "pitfall 33", Engine("Views/ViewEntry"),
             "rollback.UndoCommitted(newView); Log();", "rollback.UndoCommitted(newView);"),
         new("log-committed", "what committed is written down before its checkpoint is announced", "pitfall 33",
             Engine("Execution/BatchExecutor"), "core.Wal.Mark(VoteRecordKind.Committed, entry.Seq, entry.Digest);", "")

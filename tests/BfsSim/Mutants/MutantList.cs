@@ -35,5 +35,5 @@ public static partial class MutantList
         .. _liveness.Select(m => m with { Profile = null, Stops = true, Seeds = 300 }),
     ];
 
-    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+    private static string Engine(string component) => $"BfsCore/Engine/{component}.cs";
 }

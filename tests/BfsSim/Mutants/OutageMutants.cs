@@ -22,7 +22,7 @@ internal static class OutageMutants
         new("receipts-logged", "the receipts of a prepared batch survive a restart", Receipts,
             Engine("Restart/VoteReplay"), "voted.Proof.CopyTo(entry.Receipts, 0);", ""),
         new("restart-keeps-p", "a cold restart keeps P, so that no view begins before a stable checkpoint", Receipts,
-            Engine("ViewChange/VoteHistory"), "sets.Weaken(p => !core.ReceiptEra.Covers(p.Seq));",
+            Engine("Views/VoteHistory"), "sets.Weaken(p => !core.ReceiptEra.Covers(p.Seq));",
             "sets.WeakenAbove(core.Marks.Low);")
         {
             Test = "PowerFailureProgressTests.A_cold_restart_keeps_a_batch_with_receipts_in_P",
@@ -35,5 +35,5 @@ internal static class OutageMutants
         },
     ];
 
-    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+    private static string Engine(string component) => $"BfsCore/Engine/{component}.cs";
 }

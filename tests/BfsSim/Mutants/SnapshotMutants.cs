@@ -23,10 +23,10 @@ internal static class SnapshotMutants
             Test = "SnapshotScheduleTests.A_clock_that_jumps_expires_no_snapshot_and_does_not_stop_the_schedule",
         },
         new("size-unreserved", "a size needs the reservations of a quorum", "membership.md, Members",
-            "BfsCore/Replication/SystemOperations/MemberOperation.cs",
+            "BfsCore/Engine/Administration/MemberOperation.cs",
             "change.Kind == ChangeKind.Size && machine.Replies.Version >= ProtocolFeatures.Reservations;",
             "change.Kind == ChangeKind.Size && machine.Replies.Version < 0;"),
     ];
 
-    private static string Snfsd(string component) => $"BfsReplica/Snfsd/{component}.cs";
+    private static string Snfsd(string component) => $"BfsReplica/FileService/{component}.cs";
 }

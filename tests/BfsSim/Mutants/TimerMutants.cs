@@ -13,12 +13,12 @@ internal static class TimerMutants
 
     private static Mutant[] OfPrimaries =>
     [
-        new("age-limit", "the excuses for a request have a fixed total", Ages, Engine("ViewChange/RequestTimer"),
+        new("age-limit", "the excuses for a request have a fixed total", Ages, Engine("Views/RequestTimer"),
             " || age.TotalMicros >= limit + request.TurnMicros", " || limit < 0"),
-        new("age-full-log", "a full log resets no age", Ages, Engine("ViewChange/RequestTimer"),
+        new("age-full-log", "a full log resets no age", Ages, Engine("Views/RequestTimer"),
             "Excuses.Set excused = excuses.Find();",
             "Excuses.Set excused = excuses.Find(); if (excuses.IsLogFull) { ResetAges(); }"),
-        new("age-behind-first", "requests age behind the first one too", Ages, Engine("ViewChange/RequestTimer"),
+        new("age-behind-first", "requests age behind the first one too", Ages, Engine("Views/RequestTimer"),
             "age.TotalMicros += elapsed;", "if (request != first) { continue; } age.TotalMicros += elapsed;"),
         new("watch-catch-up", "a backup that catches up keeps measuring", Pace, Engine("Core/PrimaryWatch"),
             "internal void CaughtUp() => _hasCaughtUp = true;",
@@ -79,11 +79,11 @@ internal static class TimerMutants
             Test = "ComponentTests.At_the_primary_a_request_takes_over_the_turn_of_the_one_that_it_replaces",
         },
         new("remind", "a backup relays a request before it blames the primary", Clients,
-            Engine("ViewChange/RequestTimer"), "relay.Remind(request);", "_ = relay;")
+            Engine("Views/RequestTimer"), "relay.Remind(request);", "_ = relay;")
         {
             Test = "RequestAgeTests.Signed_requests_that_only_backups_get_end_no_view",
         },
     ];
 
-    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+    private static string Engine(string component) => $"BfsCore/Engine/{component}.cs";
 }

@@ -4,8 +4,8 @@ namespace BfsSim.Mutants;
 internal static class TransferMutants
 {
     private const string Source = "state.md, State transfer";
-    private const string Saves = "BfsCore/Replication/Checkpoints/TransferSaves.cs";
-    private const string Image = "BfsCore/Hosting/Storage/Image/StateFile.cs";
+    private const string Saves = "BfsCore/Engine/Checkpoints/TransferSaves.cs";
+    private const string Image = "BfsCore/Storage/Image/StateFile.cs";
 
     public static Mutant[] All { get; } =
     [
@@ -20,12 +20,12 @@ internal static class TransferMutants
             Test = "LargeTransferTests.A_state_below_the_low_water_mark_is_given_up_by_the_same_rule",
         },
         new("transfer-survivor", "under --vote, a replica without its image believes a single other one", Source,
-            "BfsCore/Replication/Restart/LogReplay.cs", "isOldLog || needsSurvivor)", "isOldLog)")
+            "BfsCore/Engine/Restart/LogReplay.cs", "isOldLog || needsSurvivor)", "isOldLog)")
         {
             Test = "SurvivorTests.Replicas_with_only_their_logs_that_are_told_to_vote_fetch_the_survivors_state",
         },
         new("transfer-crash-survivor", "under --vote, a crash-only replica without its image goes on voting", Source,
-            "BfsCore/Replication/Restart/LogReplay.cs", " && core.Quorums.Lying > 0", "")
+            "BfsCore/Engine/Restart/LogReplay.cs", " && core.Quorums.Lying > 0", "")
         {
             Test = "LostImageTests.A_crash_only_primary_keeps_what_only_its_log_has_though_its_transfer_ends_last",
         },
@@ -40,7 +40,7 @@ internal static class TransferMutants
             Test = "LargeTransferTests.A_transfer_waits_for_a_slow_disk_and_then_ends",
         },
         new("transfer-follows", "a transfer leaves a target that its sources discard", Source,
-            "BfsCore/Replication/Checkpoints/StateFetch.cs",
+            "BfsCore/Engine/Checkpoints/StateFetch.cs",
             "isUrgent || IsStalled || ahead >= (long)MaxLag * core.Config.CheckpointPeriod", "isUrgent")
         {
             Test = "LargeTransferTests.A_transfer_ends_beside_a_client_that_writes_at_half_its_speed",

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using BfsClient.Mount.Rpc;
 
 namespace BfsSim.Mutants;
 

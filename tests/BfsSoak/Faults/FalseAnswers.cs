@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting;
 using BfsCore.Messages;
+using BfsCore.Net.Calls;
 
 namespace BfsSoak.Faults;
 

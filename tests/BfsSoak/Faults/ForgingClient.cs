@@ -1,12 +1,11 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.Client;
-using BfsCore.Crypto;
 using BfsCore.FileProtocol;
+using BfsCore.Host.Clients;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
+using BfsCore.Membership;
 using BfsCore.Messages;
 using BfsSim.Combined;
 using BfsSim.Services;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using BfsCore.Storage;
 using BfsSoak.Checking;
 using BfsSoak.Machines;
 using BfsSoak.Workload;
@@ -237,7 +238,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
         using FileStream file = new(replica.Machine.PathOf("cluster.json"), FileMode.Open, FileAccess.Write,
             FileShare.ReadWrite);
         file.Write(System.Text.Encoding.UTF8.GetBytes(text));
-        BfsCore.Hosting.DurableFile.Flush(file);
+        DurableFile.Flush(file);
     }
 
     private ActiveFault LoseName(Replica target)

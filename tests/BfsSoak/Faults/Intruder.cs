@@ -4,8 +4,10 @@ using System.Net.Sockets;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Membership;
 using BfsCore.Messages;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
 
 namespace BfsSoak.Faults;
 

@@ -1,5 +1,5 @@
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Store;
 
 namespace BfsSoak.Machines;
 

@@ -1,5 +1,5 @@
 using System.Text;
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage.Image;
 using BfsSoak.Checking;
 
 namespace BfsSoak.Machines;

@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Datagrams;
 
 namespace BfsTests.Administration;
 

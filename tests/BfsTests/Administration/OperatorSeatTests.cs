@@ -2,6 +2,7 @@ using BfsClient.Commands.Members;
 using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
+using BfsCore.Model.Configuration;
 using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Administration;

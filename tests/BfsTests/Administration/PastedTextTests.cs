@@ -1,7 +1,7 @@
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Administration;
 

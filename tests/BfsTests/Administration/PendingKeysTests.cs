@@ -1,6 +1,7 @@
 using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Membership;
 
 namespace BfsTests.Administration;
 

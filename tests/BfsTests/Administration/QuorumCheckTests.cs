@@ -2,7 +2,9 @@ using System.Diagnostics;
 using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 using BfsTests.Health;
 using BfsTests.Joining;
 

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 using BfsTests.Replication;
 using static BfsTests.Chain.TestChain;
 
@@ -186,7 +187,7 @@ public sealed class AgreedChangeTests : IDisposable
         ClusterConfig founding = Found(Administrators.Single(Key(Ann)));
         MemberChange handOver = founding.Sign(ChangeOf.Administrators(Board(1, Bob)), Ann);
         MemberChange other = founding.Sign(Window(2), Ann);
-        var members = new BfsCore.Replication.Members(founding);
+        var members = new BfsCore.Engine.ReplicatedState.Members(founding);
         members.Add(handOver, isVerified: true);
         members.Follow(handOver.Digest);
         Assert.Equal(Key(Bob), members.InForce.Administrator.ToArray());

@@ -1,6 +1,8 @@
 using BfsCore;
+using BfsCore.Messages.Members;
+using BfsCore.Model.Configuration;
 using BfsSim.Combined;
-using static BfsCore.RefusalReason;
+using static BfsCore.Model.Configuration.RefusalReason;
 using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;

@@ -1,7 +1,9 @@
 using System.Text;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.KeyHolding;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
+using BfsCore.Supervisor.KeyHolding;
 using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;

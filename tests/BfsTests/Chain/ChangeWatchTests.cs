@@ -1,6 +1,7 @@
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Model.Configuration;
 using Microsoft.Extensions.Logging;
 using static BfsTests.Chain.TestChain;
 

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Messages.Members;
+using BfsCore.Model.Configuration;
 using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;

@@ -1,4 +1,3 @@
-using BfsCore;
 using BfsTests.Replication;
 
 namespace BfsTests.Chain;

@@ -1,5 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
 using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;
@@ -45,8 +46,9 @@ public sealed class MovableChangeTests
     {
         ClusterConfig replaced = s_founded.Make(Replacement(3, Thief), Ann, Bob);
         MemberChange offer = Propose(replaced, Invitation());
-        var invitation = (MemberInvitation)BfsCore.Hosting.Joining.Invitation.Decode(
-            MemberInvitation.For(replaced, offer, new byte[BfsCore.Hosting.Joining.Invitation.SecretBytes]).Encode())!;
+        var invitation = (MemberInvitation)BfsCore.Membership.Joining.Invitation.Decode(
+            MemberInvitation.For(replaced, offer,
+                new byte[BfsCore.Membership.Joining.Invitation.SecretBytes]).Encode())!;
 
         Assert.True(invitation.Pins(s_founded, Submit(replaced.Make(Window(3), Ann, Bob), offer).Changes));
         Assert.False(invitation.Pins(s_founded, Submit(s_founded, offer).Changes));

@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Model.Configuration;
 using BfsSim.Combined;
 using BfsTests.Replication;
 using static BfsTests.Chain.TestChain;

@@ -1,6 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model.Configuration;
 using BfsSim.Combined;
 using BfsTests.Replication;
 using static BfsTests.Chain.TestChain;

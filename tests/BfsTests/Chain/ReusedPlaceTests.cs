@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
 using BfsTests.Replication;
 using ExecutionContext = BfsCore.ExecutionContext;

@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
 using BfsCore.Messages;
+using BfsCore.Net.Datagrams;
 using BfsSim;
 using BfsSim.Byzantine;
 using BfsSim.Combined;

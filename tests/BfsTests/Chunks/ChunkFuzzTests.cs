@@ -1,9 +1,10 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Datagrams;
 using BfsSim;
 using BfsSim.Byzantine;
 

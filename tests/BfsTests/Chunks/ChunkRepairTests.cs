@@ -1,5 +1,6 @@
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Reading;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
 using BfsSim.Byzantine;
 using BfsSim.Combined;

@@ -1,7 +1,9 @@
 using BfsCore;
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 using BfsSim.Byzantine;
 using BfsSim.Combined;
 using BfsSim.Storage;

@@ -1,7 +1,8 @@
 using BfsCore;
 using BfsCore.Chunks;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Store;
+using BfsCore.Net.Datagrams;
 using BfsSim;
 using BfsSim.Storage;
 using Microsoft.Extensions.Logging.Abstractions;

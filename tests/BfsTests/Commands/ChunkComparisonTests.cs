@@ -1,4 +1,5 @@
 using BfsClient.Commands.Snapshots;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;

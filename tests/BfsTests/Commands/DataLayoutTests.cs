@@ -4,8 +4,9 @@ using BfsClient.Commands.Settings;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Commands;
 

@@ -5,7 +5,9 @@ using BfsClient.Commands.Doctor;
 using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Streams;
 using BfsTests.Chain;
 using BfsTests.Joining;
 

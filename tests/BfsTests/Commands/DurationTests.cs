@@ -1,10 +1,11 @@
-using BfsClient;
 using BfsClient.Commands;
 using BfsClient.Commands.Activity;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Settings;
 using BfsClient.Commands.Snapshots;
+using BfsClient.Mount.Vfs;
 using BfsCore;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Commands;
 

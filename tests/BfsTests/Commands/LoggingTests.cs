@@ -1,5 +1,5 @@
 using BfsClient.Commands.Machine;
-using BfsCore.Hosting.Logging;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsTests.Commands;

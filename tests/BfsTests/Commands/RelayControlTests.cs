@@ -1,5 +1,5 @@
-using BfsClient;
 using BfsClient.Commands.Relays;
+using BfsClient.Mount;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsCore.FileProtocol;

@@ -1,5 +1,6 @@
-using BfsClient;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Vfs;
 
 namespace BfsTests.Commands;
 

@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
 
 namespace BfsTests.Commands;
 

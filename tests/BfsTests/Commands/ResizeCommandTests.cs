@@ -3,7 +3,8 @@ using BfsClient.Commands.Cluster;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 using BfsTests.Chain;
 
 namespace BfsTests.Commands;

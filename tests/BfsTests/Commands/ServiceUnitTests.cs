@@ -1,6 +1,7 @@
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Mounts;
 using BfsClient.Commands.Service;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 using Microsoft.Extensions.Logging;

@@ -1,8 +1,10 @@
 using System.Text.Json.Nodes;
 using BfsClient.Commands.Settings;
+using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
 using BfsTests.Chain;
 
 namespace BfsTests.Commands;

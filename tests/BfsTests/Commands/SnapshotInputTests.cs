@@ -2,6 +2,7 @@ using BfsClient.Commands;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Snapshots;
+using BfsClient.Commands.Terminal;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 

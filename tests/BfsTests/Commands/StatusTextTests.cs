@@ -1,6 +1,6 @@
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 using Spectre.Console;
 
 namespace BfsTests.Commands;

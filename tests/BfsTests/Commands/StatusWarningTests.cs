@@ -1,8 +1,8 @@
 using System.Text.Json;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Net.Calls;
+using BfsCore.Supervisor;
 using Spectre.Console;
 
 namespace BfsTests.Commands;

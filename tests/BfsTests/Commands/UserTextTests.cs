@@ -3,6 +3,7 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsTests.Commands;
 

@@ -4,13 +4,13 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using System.Text.RegularExpressions;
-using BfsClient;
 using BfsClient.Commands;
 using BfsClient.Commands.Activity;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Status;
-using BfsCore.Hosting.Recovery;
+using BfsClient.Dashboard;
+using BfsClient.Mount.Vfs;
+using BfsCore.Supervisor;
 using BfsTests.Monitoring;
 
 namespace BfsTests.Documents;

@@ -1,10 +1,11 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 using BfsSim;
 using BfsTests.Fuse;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

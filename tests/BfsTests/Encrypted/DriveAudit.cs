@@ -1,7 +1,9 @@
 using System.Text;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Files;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Encrypted;
 

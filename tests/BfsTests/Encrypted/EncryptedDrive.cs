@@ -5,7 +5,7 @@ using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
 using BfsSim;
 using BfsTests.Fuse;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

@@ -1,6 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.Crypto;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;

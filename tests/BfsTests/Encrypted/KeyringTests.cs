@@ -1,11 +1,12 @@
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileEncryption;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Sessions;
-using BfsReplica.Snfsd;
+using BfsCore.Host.Sessions;
+using BfsReplica.FileService.Storage;
 using BfsSim;
-using Caller = BfsClient.FileSystem.Caller;
+using Caller = BfsClient.Mount.Vfs.Caller;
 
 namespace BfsTests.Encrypted;
 

@@ -1,9 +1,10 @@
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Membership;
 using BfsCore.State;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
+using BfsReplica.Offline.Rescue;
 using BfsReplica.Succession;
 using BfsTests.Rescue;
 

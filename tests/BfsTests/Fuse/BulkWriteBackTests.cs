@@ -1,7 +1,9 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
 
 namespace BfsTests.Fuse;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;

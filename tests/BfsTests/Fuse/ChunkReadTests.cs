@@ -1,3 +1,5 @@
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.ChunkedDrive;
 

@@ -1,3 +1,4 @@
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.ChunkedDrive;
 

@@ -1,5 +1,6 @@
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;
 

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;

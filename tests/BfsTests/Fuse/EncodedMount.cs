@@ -4,6 +4,7 @@ using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;

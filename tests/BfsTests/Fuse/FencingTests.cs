@@ -1,5 +1,6 @@
 using System.Text;
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 

@@ -1,6 +1,8 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 

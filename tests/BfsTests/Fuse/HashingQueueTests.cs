@@ -1,7 +1,6 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting;
 using BfsCore.Messages;
 using BfsCore.State;
 

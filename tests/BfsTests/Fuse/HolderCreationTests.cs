@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TimedMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

@@ -1,4 +1,3 @@
-using BfsClient.Fuse;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
@@ -21,7 +20,7 @@ public sealed class InternalErrorTests : IDisposable, IRpcInvoker, IFuseReplies
 
     public InternalErrorTests()
     {
-        var options = MountStackOptions.For(new BfsClient.MountOptions(), LoopMount.Root, lease: null);
+        var options = MountStackOptions.For(new MountOptions(), LoopMount.Root, lease: null);
         MountStack stack = new(this, options, () => 0, (_, _) => { }, _log.Add);
         _session = new FuseSession(stack.Files, this,
             new FuseSessionOptions { AttributeMicros = 0, EntryMicros = 0, Strict = false, ReadaheadBytes = 0 },

@@ -1,4 +1,6 @@
 using System.Text;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TimedMount;
 

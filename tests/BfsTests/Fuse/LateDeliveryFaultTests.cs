@@ -1,3 +1,4 @@
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
 using static BfsTests.Fuse.PartialHolders;

@@ -1,4 +1,5 @@
 using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

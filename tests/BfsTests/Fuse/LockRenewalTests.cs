@@ -1,4 +1,5 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;

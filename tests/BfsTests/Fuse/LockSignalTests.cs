@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

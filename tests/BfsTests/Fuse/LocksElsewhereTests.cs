@@ -1,4 +1,6 @@
 using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

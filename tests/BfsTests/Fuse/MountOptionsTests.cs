@@ -1,4 +1,4 @@
-using BfsClient;
+using BfsClient.Mount.Vfs;
 
 namespace BfsTests.Fuse;
 

@@ -3,6 +3,7 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsSim;
 using BfsTests.Snfsd;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

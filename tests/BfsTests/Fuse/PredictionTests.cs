@@ -1,8 +1,8 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsSim;
 using BfsSim.Nodes;
 using BfsTests.Snfsd;

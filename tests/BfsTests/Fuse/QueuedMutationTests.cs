@@ -1,10 +1,10 @@
-using BfsClient.FileSystem;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsSim;
 
 namespace BfsTests.Fuse;

@@ -1,5 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;

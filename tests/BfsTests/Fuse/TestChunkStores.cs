@@ -1,9 +1,10 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Client;
 using BfsCore.Messages;
+using BfsCore.Net.Datagrams;
 using BfsSim;
 
 namespace BfsTests.Fuse;

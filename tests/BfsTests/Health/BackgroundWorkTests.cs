@@ -1,7 +1,7 @@
 using BfsClient.Commands.Activity;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Status;
-using BfsCore.Hosting;
+using BfsClient.Dashboard;
+using BfsCore.Net.Calls;
 using static BfsTests.Health.ModelCluster;
 
 namespace BfsTests.Health;

@@ -1,6 +1,7 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Messages;
+using BfsCore.Net.Calls;
 using static BfsTests.Health.ModelCluster;
 
 namespace BfsTests.Health;

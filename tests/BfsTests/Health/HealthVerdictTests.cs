@@ -1,10 +1,11 @@
 using BfsClient.Commands.Doctor;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages.Misbehavior;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
 using Spectre.Console;
 using static BfsClient.Commands.Status.HealthLevel;
 using static BfsTests.Health.ModelCluster;

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using BfsCore;
-using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Health;
 

@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Platform;
 
 namespace BfsTests.Health;
 

@@ -1,8 +1,8 @@
 using BfsClient.Commands.Misbehavior;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Health;
 

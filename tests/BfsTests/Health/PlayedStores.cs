@@ -1,11 +1,12 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Datagrams;
 using BfsTests.State;
 using Microsoft.Extensions.Logging.Abstractions;
 

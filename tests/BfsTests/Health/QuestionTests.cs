@@ -2,10 +2,10 @@ using System.Text;
 using BfsClient.Commands.Misbehavior;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages.Misbehavior;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
 
 namespace BfsTests.Health;
 

@@ -1,7 +1,8 @@
 using BfsClient.Commands.Activity;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Status;
-using BfsCore.Hosting;
+using BfsClient.Dashboard;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 using static BfsTests.Health.ModelCluster;
 
 namespace BfsTests.Health;
@@ -111,7 +112,7 @@ public sealed class RedundancyTests
     {
         ClusterStatus busy = _cluster.Sample() with
         {
-            Config = _cluster.Config with { Data = BfsCore.DataLayout.Coded },
+            Config = _cluster.Config with { Data = DataLayout.Coded },
             Figures = new ReplicaFigures?[4],
         };
         _watch.Add(busy, TimeSpan.FromSeconds(1));

@@ -1,8 +1,7 @@
 using BfsClient.Commands.Status;
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

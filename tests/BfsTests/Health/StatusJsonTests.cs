@@ -1,9 +1,8 @@
 using BfsClient.Commands.Status;
-using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Health;
 

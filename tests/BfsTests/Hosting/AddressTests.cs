@@ -1,7 +1,8 @@
 using System.Net;
 using BfsCore;
-using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Datagrams;
 using static BfsTests.Hosting.LoopbackPeers;
 
 namespace BfsTests.Hosting;

@@ -3,6 +3,8 @@ using System.Net.Sockets;
 using BfsCore;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Net.Datagrams;
 
 namespace BfsTests.Hosting;
 

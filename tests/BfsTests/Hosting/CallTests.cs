@@ -1,7 +1,8 @@
 using System.Collections.Concurrent;
 using System.Text;
 using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Messages;
+using BfsCore.Net.Calls;
 using BfsTests.Joining;
 
 namespace BfsTests.Hosting;

@@ -1,4 +1,4 @@
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
 
 namespace BfsTests.Hosting;
 

@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
 using static BfsTests.Hosting.LoopbackPeers;
 
 namespace BfsTests.Hosting;

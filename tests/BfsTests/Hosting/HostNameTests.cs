@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using BfsCore;
-using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Datagrams;
 using static BfsTests.Hosting.LoopbackPeers;
 
 namespace BfsTests.Hosting;

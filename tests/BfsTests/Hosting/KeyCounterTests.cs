@@ -3,8 +3,9 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Membership;
+using BfsCore.Net.Calls;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

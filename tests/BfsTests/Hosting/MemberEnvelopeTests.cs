@@ -4,6 +4,7 @@ using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Net.Channels;
 using static BfsTests.Hosting.LoopbackPeers;
 
 namespace BfsTests.Hosting;

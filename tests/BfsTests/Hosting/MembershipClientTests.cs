@@ -4,13 +4,18 @@ using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Operators;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Host.Clients;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Clients;
-using BfsCore.Hosting.Joining;
-using BfsCore.Hosting.KeyHolding;
+using BfsCore.Membership;
+using BfsCore.Membership.Joining;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Supervisor.KeyHolding;
 using BfsTests.Chain;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -338,7 +343,7 @@ public sealed class MembershipClientTests : IDisposable
         KeyFiles.Create(_directory.ClientKey(id));
         ClusterConfig members = ClusterFile.Read(_directory.ClusterFile);
         void Mount(ClientId? client) => RelayProcess.Run(
-            new RelayPlan(_directory, client, _temp.Path, new BfsClient.MountOptions(), ""), NullLogger.Instance,
+            new RelayPlan(_directory, client, _temp.Path, new MountOptions(), ""), NullLogger.Instance,
             _ => members, _ => Assert.Fail("mounted"));
 
         Assert.All<Action>([() => Mount(null), () => Mount(id), () => ClientIdentity.Take(_directory, members)],

@@ -1,5 +1,5 @@
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Net.Channels;
 
 namespace BfsTests.Hosting;
 

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
 
 namespace BfsTests.Hosting;
 

@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Net.Channels;
 
 namespace BfsTests.Hosting;
 

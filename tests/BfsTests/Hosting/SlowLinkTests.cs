@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

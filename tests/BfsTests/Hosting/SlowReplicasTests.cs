@@ -1,6 +1,7 @@
 using BfsCore;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Channels;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsTests.Replication;

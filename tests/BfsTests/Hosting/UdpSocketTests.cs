@@ -1,5 +1,6 @@
 using System.Net;
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
 
 namespace BfsTests.Hosting;
 

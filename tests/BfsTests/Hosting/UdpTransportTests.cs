@@ -4,6 +4,8 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Net.Datagrams;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

@@ -1,6 +1,7 @@
 using System.Net;
 using BfsCore;
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
 
 namespace BfsTests.Hosting;
 

@@ -4,8 +4,11 @@ using System.Text;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
+using BfsCore.Membership;
 using BfsCore.Messages;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -5,7 +5,7 @@ using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Joining;
+using BfsCore.Membership.Joining;
 
 namespace BfsTests.Joining;
 
@@ -23,7 +23,7 @@ internal sealed class Founders : IDisposable
     {
         Invitation = new FoundingInvitation
         {
-            Secret = RandomNumberGenerator.GetBytes(BfsCore.Hosting.Joining.Invitation.SecretBytes),
+            Secret = RandomNumberGenerator.GetBytes(BfsCore.Membership.Joining.Invitation.SecretBytes),
             Expires = Expiry.After("1h"),
             Plan = new ClusterPlan
             {

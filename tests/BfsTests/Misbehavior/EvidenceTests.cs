@@ -1,8 +1,10 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Engine.Core;
+using BfsCore.Host;
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
 using BfsCore.State;
 using BfsSim;
 using BfsSim.Checkers;
@@ -266,7 +268,7 @@ public sealed class EvidenceTests : IDisposable
         _cluster.Pass(Second);
         Invoke(10);
 
-        Assert.True(_cluster.Replicas[1].Counters.Dropped(BfsCore.Replication.DropReason.BadMac) > 0);
+        Assert.True(_cluster.Replicas[1].Counters.Dropped(DropReason.BadMac) > 0);
         Assert.Empty(Charges(trustsMount: true));
     }
 
@@ -293,7 +295,7 @@ public sealed class EvidenceTests : IDisposable
         _cluster.Restart(1);
         _cluster.Run();
         Assert.Empty(AfterSecondProposal());
-        Assert.Equal(1, _cluster.Replicas[1].Counters.Dropped(BfsCore.Replication.DropReason.Conflicting));
+        Assert.Equal(1, _cluster.Replicas[1].Counters.Dropped(DropReason.Conflicting));
 
         string[] AfterSecondProposal()
         {

@@ -1,11 +1,12 @@
 using System.Diagnostics;
 using BfsClient.Commands.Misbehavior;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsTests.Misbehavior;

@@ -1,4 +1,4 @@
-using BfsCore.Hosting.Chunks;
+using BfsCore.Host.Chunks.Client;
 
 namespace BfsTests.Misbehavior;
 

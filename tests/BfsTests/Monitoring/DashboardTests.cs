@@ -1,9 +1,9 @@
 using System.Net;
 using System.Text;
 using BfsClient.Commands.Misbehavior;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Status;
-using BfsCore.Hosting;
+using BfsClient.Dashboard;
+using BfsCore.Net.Calls;
 using BfsTests.Health;
 
 namespace BfsTests.Monitoring;

@@ -1,12 +1,13 @@
 using BfsClient.Commands.Events;
 using BfsClient.Commands.Status;
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Logging;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
 using BfsCore.Messages.Misbehavior;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform.Logging;
+using BfsCore.Supervisor;
 using BfsTests.Health;
 using Microsoft.Extensions.Logging;
 

@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using BfsClient.Commands.Monitoring;
+using BfsClient.Dashboard;
 
 namespace BfsTests.Monitoring;
 

@@ -1,5 +1,5 @@
-using BfsCore;
-using BfsCore.Hosting;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Monitoring;
 

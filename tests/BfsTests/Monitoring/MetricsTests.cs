@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Status;
+using BfsClient.Dashboard;
 
 namespace BfsTests.Monitoring;
 

@@ -1,8 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using BfsClient.Commands;
-using BfsClient.Commands.Monitoring;
+using BfsClient.Commands.Terminal;
+using BfsClient.Dashboard;
 using BfsCore;
 using BfsCore.Hosting;
 

@@ -1,14 +1,14 @@
 using BfsClient.Commands.Events;
 using BfsClient.Commands.Misbehavior;
-using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Status;
+using BfsClient.Dashboard;
 using BfsClient.Mount.Statistics;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
 using BfsCore.Messages.Misbehavior;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
+using BfsCore.Net.Channels;
 using BfsTests.Health;
 
 namespace BfsTests.Monitoring;

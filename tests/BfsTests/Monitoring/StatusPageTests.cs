@@ -1,8 +1,8 @@
 using System.Net;
 using System.Text;
-using BfsClient.Commands.Monitoring;
+using BfsClient.Dashboard;
 using BfsClient.Mount.Statistics;
-using BfsCore.Hosting;
+using BfsCore.Net.Calls;
 
 namespace BfsTests.Monitoring;
 

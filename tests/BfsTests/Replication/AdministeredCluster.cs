@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;

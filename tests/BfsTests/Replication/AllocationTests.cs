@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.Engine.Core;
 using BfsCore.Replication;
 using BfsCore.State;
 

@@ -1,8 +1,7 @@
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
-using BfsCore.State;
 
 namespace BfsTests.Replication;
 

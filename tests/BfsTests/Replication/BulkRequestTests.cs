@@ -1,5 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
+using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;

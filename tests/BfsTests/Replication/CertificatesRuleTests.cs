@@ -1,6 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.Views;
 using BfsCore.Messages;
-using BfsCore.Replication;
 using FsCheck;
 using FsCheck.Fluent;
 

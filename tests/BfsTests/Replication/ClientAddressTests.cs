@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Crypto;
+using BfsCore.Messages.Authentication;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Nodes;

@@ -2,6 +2,7 @@ using System.Text;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Messages;
+using BfsCore.Model;
 using BfsCore.State;
 
 namespace BfsTests.Replication;

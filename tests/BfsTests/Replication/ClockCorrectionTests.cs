@@ -1,5 +1,7 @@
 using BfsCore;
-using BfsCore.Replication;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
+using BfsCore.Model;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;
 

@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Replication;
+using BfsCore.Engine.Clients;
 using BfsCore.State;
 using BfsTests.State;
 using ExecutionContext = BfsCore.ExecutionContext;

@@ -1,6 +1,11 @@
 using BfsCore;
+using BfsCore.Engine.Administration;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.Requests;
+using BfsCore.Engine.Syncing;
+using BfsCore.Engine.Views;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
 using BfsCore.State;
 
 namespace BfsTests.Replication;

@@ -1,8 +1,8 @@
 using BfsCore;
-using BfsCore.Hosting.Storage;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;
+using BfsCore.Storage.Image;
 using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;

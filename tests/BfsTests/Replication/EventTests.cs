@@ -1,8 +1,8 @@
 using BfsCore;
-using BfsCore.Hosting.Logging;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Engine.Core;
+using BfsCore.Host;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsTests.Replication;

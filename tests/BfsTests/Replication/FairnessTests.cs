@@ -1,6 +1,8 @@
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
+using BfsCore.Messages.Authentication;
 using BfsCore.Replication;
 
 namespace BfsTests.Replication;

@@ -3,7 +3,7 @@ using BfsCore.Crypto;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Replication;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
 using BfsTests.Snfsd;
 using Reply = BfsTests.Snfsd.Reply;
 

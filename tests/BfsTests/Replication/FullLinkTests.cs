@@ -1,5 +1,5 @@
-using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Replication;
 

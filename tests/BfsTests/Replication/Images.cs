@@ -7,7 +7,7 @@ namespace BfsTests.Replication;
 internal static class Images
 {
     /// <summary>
-    /// What <see cref="BfsCore.Hosting.Storage.StateFile"/> makes of an image that is not what it should be.
+    /// What <see cref="BfsCore.Storage.Image.StateFile"/> makes of an image that is not what it should be.
     /// </summary>
     public static PagedState Damaged(PagedState from, Action<byte[]> damage)
     {

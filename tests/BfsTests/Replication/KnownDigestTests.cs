@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
 using BfsTests.Snfsd;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 using Reply = BfsCore.Messages.Reply;

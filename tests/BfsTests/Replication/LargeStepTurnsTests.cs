@@ -1,6 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;
 

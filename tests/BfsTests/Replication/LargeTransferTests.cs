@@ -1,4 +1,6 @@
 using BfsCore;
+using BfsCore.Engine.Checkpoints;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;

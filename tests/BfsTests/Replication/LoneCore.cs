@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;

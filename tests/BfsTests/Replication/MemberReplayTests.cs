@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
 using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;

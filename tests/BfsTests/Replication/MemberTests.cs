@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Messages;
-using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 

@@ -1,7 +1,8 @@
 using System.Security.Cryptography;
 using BfsCore;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.Views;
 using BfsCore.Messages;
-using BfsCore.Replication;
 using BfsSim;
 
 namespace BfsTests.Replication;

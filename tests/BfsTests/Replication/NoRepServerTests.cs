@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Engine;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsCore.State;

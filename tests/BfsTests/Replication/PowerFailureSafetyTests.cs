@@ -1,6 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
 using BfsSim.Nodes;
 
 namespace BfsTests.Replication;

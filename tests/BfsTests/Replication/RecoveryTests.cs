@@ -1,6 +1,9 @@
 using BfsCore;
-using BfsCore.Crypto;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
+using BfsCore.Messages.Authentication;
+using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Nodes;

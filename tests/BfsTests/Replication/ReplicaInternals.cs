@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using BfsCore.Engine;
 using BfsCore.Replication;
 
 namespace BfsTests.Replication;

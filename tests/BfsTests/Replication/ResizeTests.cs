@@ -1,6 +1,7 @@
 using System.Text;
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;

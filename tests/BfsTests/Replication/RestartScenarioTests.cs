@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Messages;
-using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 

@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Replication;
+using BfsCore.Engine.Core;
 using BfsCore.State;
 
 namespace BfsTests.Replication;

@@ -1,7 +1,8 @@
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Engine.Administration;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Replication;
 

@@ -1,7 +1,9 @@
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Replication;
 

@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Hosting.Storage;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
 using BfsCore.State;
+using BfsCore.Storage.Image;
 using BfsSim.Nodes;
 using ExecutionContext = BfsCore.ExecutionContext;
 

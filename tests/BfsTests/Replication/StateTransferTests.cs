@@ -1,7 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.Checkpoints;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
-using BfsCore.State;
 
 namespace BfsTests.Replication;
 

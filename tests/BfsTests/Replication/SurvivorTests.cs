@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Model.Configuration;
 
 namespace BfsTests.Replication;
 

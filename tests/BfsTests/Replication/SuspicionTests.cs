@@ -1,8 +1,8 @@
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Crypto;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Messages.Authentication;
 
 namespace BfsTests.Replication;
 

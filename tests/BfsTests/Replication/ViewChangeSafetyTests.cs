@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
-using BfsCore.Replication;
 using BfsSim;
 
 namespace BfsTests.Replication;

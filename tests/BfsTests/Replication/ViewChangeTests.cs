@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
-using BfsCore.Replication;
+using BfsCore.Model;
 
 namespace BfsTests.Replication;
 

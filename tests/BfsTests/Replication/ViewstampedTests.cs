@@ -1,6 +1,8 @@
 using BfsCore;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
+using BfsCore.Engine.Views;
 using BfsCore.Messages;
-using BfsCore.Replication;
 using BfsSim;
 
 namespace BfsTests.Replication;

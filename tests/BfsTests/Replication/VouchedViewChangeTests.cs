@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
 using BfsCore.Replication;
 

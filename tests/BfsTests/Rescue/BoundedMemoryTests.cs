@@ -1,8 +1,8 @@
 using BfsCore.FileProtocol;
 using BfsCore.State;
 using BfsReplica.Commands;
+using BfsReplica.FileService.Diagnostics.Tables;
 using BfsReplica.Offline;
-using BfsReplica.Snfsd;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;

@@ -3,8 +3,8 @@ using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
 using BfsReplica.Commands;
+using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Snfsd;
 using BfsTests.Snfsd;
 using static BfsTests.Rescue.ChunkedDrive;
 

@@ -1,6 +1,7 @@
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Hosting.Storage;
-using BfsCore.Replication;
+using BfsCore.Storage.Log;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 

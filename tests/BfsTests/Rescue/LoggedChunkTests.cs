@@ -1,6 +1,6 @@
-using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Model.Configuration;
 using BfsReplica.Commands;
 using BfsTests.Snfsd;
 

@@ -1,6 +1,8 @@
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
+using BfsCore.Model.Configuration;
+using BfsCore.Platform;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsTests.Chain;

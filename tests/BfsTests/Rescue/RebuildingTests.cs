@@ -1,8 +1,7 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Replicas;
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage.Image;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 

@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService;
 using BfsTests.Snfsd;
 using Microsoft.Extensions.Logging.Abstractions;
 

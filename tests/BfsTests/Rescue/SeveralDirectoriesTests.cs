@@ -1,7 +1,7 @@
 using BfsClient.Commands;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage.Image;
 using BfsReplica.Offline;
 
 namespace BfsTests.Rescue;

@@ -2,13 +2,15 @@ using System.Runtime.InteropServices;
 using BfsClient.Commands;
 using BfsClient.Commands.Members;
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
-using BfsCore.Replication;
+using BfsCore.Model.Configuration;
+using BfsCore.Storage.Image;
 using BfsReplica.Commands;
+using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Snfsd;
 using BfsReplica.Succession;
 using BfsTests.Snfsd;
 

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using BfsCore.FileProtocol;
 using BfsReplica.Commands;
+using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Snfsd;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;

@@ -1,7 +1,9 @@
 using BfsCore.FileProtocol;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Diagnostics.Tables;
+using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
-using BfsReplica.Rescue;
-using BfsReplica.Snfsd;
+using BfsReplica.Offline.Rescue;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;

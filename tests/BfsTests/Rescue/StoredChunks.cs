@@ -1,8 +1,9 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Chunks;
-using BfsCore.Hosting.Storage;
+using BfsCore.Host.Chunks;
+using BfsCore.Host.Chunks.Store;
+using BfsCore.Storage;
 using BfsTests.Snfsd;
 using ChunkTag = BfsCore.Messages.ChunkTag;
 

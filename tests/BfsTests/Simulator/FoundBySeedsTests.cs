@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using BfsCore;
+using BfsCore.Engine.Core;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsTests.Replication;

@@ -1,4 +1,4 @@
-using BfsClient;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsSim.Mounts;

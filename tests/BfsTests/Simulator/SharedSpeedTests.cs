@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
-using BfsClient;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsSim.Mounts;

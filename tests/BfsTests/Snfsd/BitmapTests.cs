@@ -1,5 +1,5 @@
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Snfsd;

@@ -1,7 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,7 @@
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Files;
+using BfsReplica.FileService.Storage;
 using BfsSim.Services;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

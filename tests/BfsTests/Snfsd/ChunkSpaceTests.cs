@@ -1,5 +1,8 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Files;
+using BfsReplica.FileService.Snapshots;
+using BfsReplica.FileService.Storage;
 using BfsSim.Services;
 
 namespace BfsTests.Snfsd;

@@ -1,5 +1,6 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

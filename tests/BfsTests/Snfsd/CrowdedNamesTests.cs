@@ -1,5 +1,5 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
 
 namespace BfsTests.Snfsd;
 
@@ -52,7 +52,8 @@ public sealed class CrowdedNamesTests : IDisposable
         Array.ForEach(names, n => _volume.NewFile(directory, n));
         ulong before = _volume.Free().BlocksFree;
         _volume.NewFile(directory, s_long[14]);
-        Assert.InRange(before - _volume.Free().BlocksFree, 15UL, (ulong)BfsReplica.Snfsd.Directory.MaxNewBlocks);
+        Assert.InRange(before - _volume.Free().BlocksFree, 15UL,
+            (ulong)BfsReplica.FileService.Storage.Directory.MaxNewBlocks);
         Check(directory, [.. names, s_long[14]]);
     }
 

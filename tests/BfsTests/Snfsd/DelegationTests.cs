@@ -1,5 +1,6 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Files;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Snfsd;

@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Access;
+using BfsReplica.FileService.Diagnostics;
 
 namespace BfsTests.Snfsd;
 

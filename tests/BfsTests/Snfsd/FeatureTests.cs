@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 
@@ -16,7 +16,7 @@ public sealed class FeatureTests
 
     [Fact]
     public void No_version_is_compared_with_a_bare_number() => Assert.Empty(
-        System.IO.Directory.EnumerateFiles(Path.Combine(Repository.Root, "BfsReplica/Snfsd"), "*.cs",
+        System.IO.Directory.EnumerateFiles(Path.Combine(Repository.Root, "BfsReplica/FileService"), "*.cs",
                 SearchOption.AllDirectories)
             .SelectMany(File.ReadLines)
             .Where(line => Regex.IsMatch(line, @"\b([Vv]ersion|[Rr]ules) (is )?([<>]=?|[=!]=) \d")).ToList());

@@ -1,7 +1,10 @@
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 using BfsSim;
 using BfsSim.Services;
 using ExecutionContext = BfsCore.ExecutionContext;

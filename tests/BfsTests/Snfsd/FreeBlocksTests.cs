@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,7 @@
-using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 using BfsSim;
 
 namespace BfsTests.Snfsd;

@@ -1,6 +1,7 @@
 using BfsCore.FileProtocol;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

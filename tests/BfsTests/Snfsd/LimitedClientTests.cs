@@ -1,5 +1,5 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
 
 namespace BfsTests.Snfsd;
 

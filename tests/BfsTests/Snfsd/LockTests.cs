@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Sessions;
-using BfsReplica.Snfsd;
+using BfsCore.Host.Sessions;
+using BfsReplica.FileService.Diagnostics;
 
 namespace BfsTests.Snfsd;
 

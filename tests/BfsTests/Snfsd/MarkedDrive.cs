@@ -1,7 +1,8 @@
 using System.Runtime.InteropServices;
 using System.Text;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -1,4 +1,4 @@
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
 using FsCheck;
 using FsCheck.Fluent;
 

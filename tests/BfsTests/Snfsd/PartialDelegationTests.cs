@@ -1,7 +1,8 @@
 using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Sessions;
-using BfsReplica.Snfsd;
+using BfsCore.Host.Sessions;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -2,7 +2,7 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 using BfsSim;
 
 namespace BfsTests.Snfsd;

@@ -1,5 +1,5 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
 using BfsSim;
 
 namespace BfsTests.Snfsd;

@@ -1,5 +1,5 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 using BfsSim.Services;
 
 namespace BfsTests.Snfsd;

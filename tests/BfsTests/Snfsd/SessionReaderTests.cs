@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,8 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsCore.Model.Configuration;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Storage;
 using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Snfsd;

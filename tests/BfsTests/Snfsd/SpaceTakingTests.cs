@@ -1,5 +1,7 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Files;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -1,8 +1,9 @@
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
 using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Snfsd;

@@ -1,6 +1,7 @@
 using System.IO.Compression;
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Operations;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Snfsd;

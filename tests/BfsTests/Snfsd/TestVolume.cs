@@ -1,8 +1,13 @@
 using System.Buffers;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Model;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
+using BfsReplica.FileService.Operations;
+using BfsReplica.FileService.Snapshots;
+using BfsReplica.FileService.Storage;
 using BfsSim.Services;
 using ExecutionContext = BfsCore.ExecutionContext;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

@@ -1,5 +1,7 @@
 using BfsCore.FileProtocol;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Diagnostics;
+using BfsReplica.FileService.Snapshots;
+using BfsReplica.FileService.Storage;
 using BfsSim;
 using BfsSim.Services;
 

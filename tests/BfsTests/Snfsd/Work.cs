@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;
 

@@ -1,8 +1,12 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Engine.Core;
+using BfsCore.Engine.ReplicatedState;
+using BfsCore.Host;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 using BfsCore.State;
+using BfsCore.Storage.Image;
+using BfsCore.Storage.Migrations;
 using BfsSim.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
 using static BfsTests.State.Release110Writer;

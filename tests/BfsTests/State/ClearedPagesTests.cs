@@ -1,7 +1,7 @@
 using System.Globalization;
 using BfsCore;
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.State;
 

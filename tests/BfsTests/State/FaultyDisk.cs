@@ -1,4 +1,5 @@
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.State;
 

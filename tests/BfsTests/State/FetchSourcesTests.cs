@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Engine.Checkpoints;
 using BfsCore.State;
 
 namespace BfsTests.State;

@@ -1,7 +1,9 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 using BfsSim.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
 

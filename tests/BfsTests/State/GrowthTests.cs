@@ -1,7 +1,8 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage.Image;
 using BfsSim;
 using BfsSim.Storage;
 using Microsoft.Extensions.Logging.Abstractions;

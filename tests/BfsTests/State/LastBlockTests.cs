@@ -1,6 +1,8 @@
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
+using BfsCore.Membership;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.State;
 

@@ -1,5 +1,5 @@
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
 
 namespace BfsTests.State;
 

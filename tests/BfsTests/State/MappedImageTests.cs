@@ -1,5 +1,6 @@
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.State;
 

@@ -1,8 +1,9 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Storage;
+using BfsCore.Platform;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsTests.State;

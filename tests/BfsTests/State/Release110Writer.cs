@@ -2,8 +2,8 @@ using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using BfsCore;
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage.Migrations;
 
 namespace BfsTests.State;
 

@@ -1,14 +1,17 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Engine.Core;
+using BfsCore.Host;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
+using BfsCore.Storage;
+using BfsCore.Storage.Log;
 using BfsSim;
 using BfsSim.Nodes;
 using BfsSim.Storage;
 using BfsTests.Health;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
-using OpenMode = BfsCore.Hosting.Storage.OpenMode;
+using OpenMode = BfsCore.Storage.OpenMode;
 
 namespace BfsTests.State;
 

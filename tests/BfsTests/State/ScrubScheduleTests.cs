@@ -1,5 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
+using BfsCore.Model.Configuration;
 using BfsSim.Storage;
 
 namespace BfsTests.State;

@@ -1,7 +1,7 @@
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage;
 using BfsSim;
 using BfsSim.Storage;
-using OpenMode = BfsCore.Hosting.Storage.OpenMode;
+using OpenMode = BfsCore.Storage.OpenMode;
 
 namespace BfsTests.State;
 
@@ -81,7 +81,7 @@ public sealed class SimulatedDiskTests
         file.Reserve(SimFile.PageBytes);
         machine.Files.FreeBytes = 0;
         file.Write(0, Sectors("a"));
-        Assert.True(BfsCore.Hosting.DurableFile.IsDiskFull(
+        Assert.True(DurableFile.IsDiskFull(
             Assert.Throws<IOException>(() => file.Write(SimFile.PageBytes, Sectors("b")))));
     }
 

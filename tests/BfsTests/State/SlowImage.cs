@@ -1,3 +1,4 @@
+using BfsCore.Platform;
 using BfsCore.State;
 
 namespace BfsTests.State;

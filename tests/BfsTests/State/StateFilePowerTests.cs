@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage.Image;
 using BfsSim.Storage;
 
 namespace BfsTests.State;

@@ -2,6 +2,8 @@ using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 using Xunit;
 
 namespace BfsTests.State;

@@ -1,7 +1,8 @@
 using System.Globalization;
 using BfsCore;
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.State;
 

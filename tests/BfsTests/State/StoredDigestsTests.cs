@@ -1,6 +1,8 @@
 using BfsCore;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 using Xunit;
 
 namespace BfsTests.State;

@@ -1,4 +1,5 @@
 using BfsCore.Hosting.Storage;
+using BfsCore.Storage.Log;
 
 namespace BfsTests.State;
 

@@ -1,8 +1,9 @@
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
 using BfsTests.Health;
 using BfsTests.Joining;
 using BfsTests.Replication;

@@ -1,7 +1,7 @@
-using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Sessions;
+using BfsCore.Host.Sessions;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
 using BfsTests.Health;
 
 namespace BfsTests.Watching;

@@ -1,5 +1,6 @@
 using BfsClient.Commands.Activity;
 using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Statistics;
 using Spectre.Console;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Dokan;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;

@@ -1,8 +1,9 @@
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Windows;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
-using Caller = BfsClient.FileSystem.Caller;
+using Caller = BfsClient.Mount.Vfs.Caller;
 
 namespace BfsTests.Windows;
 

@@ -3,10 +3,10 @@ using System.Reflection;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
-using BfsClient;
 using BfsClient.Commands.Relays;
+using BfsClient.Mount;
 using BfsCore.Crypto;
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Datagrams;
 
 namespace BfsTests.Windows;
 

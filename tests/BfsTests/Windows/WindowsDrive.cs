@@ -1,6 +1,8 @@
 using System.Text;
+using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 

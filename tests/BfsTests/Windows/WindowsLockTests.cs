@@ -1,4 +1,5 @@
 using BfsClient.Mount.Windows;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 

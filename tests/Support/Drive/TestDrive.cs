@@ -1,8 +1,9 @@
 using BfsCore;
 using BfsCore.Chunks;
 using BfsCore.FileProtocol;
+using BfsCore.Model.Configuration;
 using BfsCore.State;
-using BfsReplica.Snfsd;
+using BfsReplica.FileService;
 using ExecutionContext = BfsCore.ExecutionContext;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

@@ -1,3 +1,4 @@
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;

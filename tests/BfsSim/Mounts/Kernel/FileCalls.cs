@@ -1,4 +1,6 @@
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

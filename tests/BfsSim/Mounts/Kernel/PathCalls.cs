@@ -1,5 +1,6 @@
 using System.Text;
 using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

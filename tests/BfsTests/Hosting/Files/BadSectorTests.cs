@@ -1,6 +1,7 @@
 using BfsCore;
-using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 
 namespace BfsTests.Hosting.Files;
 

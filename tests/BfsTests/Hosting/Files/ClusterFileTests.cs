@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Membership;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting.Files;

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Membership;
 
 namespace BfsTests.Hosting.Files;
 

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Membership;
 
 namespace BfsTests.Hosting.Files;
 

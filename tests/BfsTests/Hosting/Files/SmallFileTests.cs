@@ -1,4 +1,4 @@
-using BfsCore.Hosting;
+using BfsCore.Platform;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsTests.Hosting.Files;

@@ -1,7 +1,9 @@
 using BfsCore;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Host;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Model.Configuration;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Hosting.Recovery;
 

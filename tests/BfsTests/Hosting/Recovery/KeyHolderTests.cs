@@ -3,9 +3,11 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.Hosting;
 using BfsCore.Hosting.KeyHolding;
+using BfsCore.Membership;
 using BfsCore.Messages;
+using BfsCore.Platform;
+using BfsCore.Supervisor.KeyHolding;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Hosting.Recovery;

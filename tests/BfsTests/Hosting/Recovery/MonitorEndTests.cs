@@ -1,7 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Supervisor;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Hosting.Recovery;

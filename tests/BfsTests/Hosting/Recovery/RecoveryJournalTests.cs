@@ -1,4 +1,4 @@
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Hosting.Recovery;
 

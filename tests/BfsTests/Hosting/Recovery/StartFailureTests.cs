@@ -1,10 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 using BfsCore;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
-using BfsCore.Hosting.Storage;
+using BfsCore.Membership;
+using BfsCore.Storage;
+using BfsCore.Storage.Image;
+using BfsCore.Supervisor;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

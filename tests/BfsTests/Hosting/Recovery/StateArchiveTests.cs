@@ -1,8 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
-using BfsCore.Hosting.Storage;
+using BfsCore.Storage.Image;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Hosting.Recovery;
 

@@ -3,9 +3,13 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.Host;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
+using BfsCore.Membership;
+using BfsCore.Model.Configuration;
+using BfsCore.Net.Calls;
+using BfsCore.Storage.Image;
+using BfsCore.Supervisor;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,7 +1,7 @@
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Replication;
+using BfsCore.Model;
+using BfsCore.Net.Calls;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Hosting.Recovery;
 

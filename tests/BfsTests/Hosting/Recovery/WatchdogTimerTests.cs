@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Hosting.Recovery;
+using BfsCore.Supervisor;
 
 namespace BfsTests.Hosting.Recovery;
 

@@ -1,5 +1,7 @@
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
+using BfsCore.Net.Streams;
 
 namespace BfsTests.Hosting;
 

@@ -2,6 +2,9 @@ using System.Net;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Datagrams;
+using BfsCore.Net.Streams;
 
 namespace BfsTests.Hosting;
 

@@ -1,4 +1,5 @@
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Datagrams;
+using BfsCore.Net.Streams;
 
 namespace BfsTests.Hosting;
 

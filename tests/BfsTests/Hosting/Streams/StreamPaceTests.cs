@@ -1,4 +1,5 @@
-using BfsCore.Hosting.Net;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Streams;
 
 namespace BfsTests.Hosting;
 

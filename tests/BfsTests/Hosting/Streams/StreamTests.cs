@@ -2,9 +2,11 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using BfsCore;
-using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Model;
+using BfsCore.Net.Channels;
+using BfsCore.Net.Streams;
+using BfsCore.Platform;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

@@ -2,6 +2,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
+using BfsCore.Net.Datagrams;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Model;
 using BfsCore.Replication;
 
 namespace BfsTests.Replication.Liars;
