@@ -15,10 +15,7 @@ internal static partial class FolderGraph
     /// <param name="directory">The project's; folders are named relative to its parent.</param>
     public static List<FolderUse> UsesIn(Assembly assembly, string directory)
     {
-        SourceFile[] files = [.. Directory.EnumerateFiles(directory, "*.cs", SearchOption.AllDirectories)
-            .Select(path => (Path: path, Folder: FolderOf(path, directory)))
-            .Where(file => file.Folder.Split('/') is not [_, "bin" or "obj", ..])
-            .Select(file => new SourceFile(file.Folder, Comment().Replace(File.ReadAllText(file.Path), "")))];
+        SourceFile[] files = SourcesIn(directory);
         ILookup<string, SourceFile> declaring = files
             .SelectMany(file => DeclaredTypes(file.Code).Select(name => (name, file)))
             .ToLookup(pair => pair.name, pair => pair.file);
@@ -61,6 +58,10 @@ internal static partial class FolderGraph
         return [.. uses.OrderBy(use => use.ToString(), StringComparer.Ordinal)];
     }
 
+    /// <summary>The full name of each top-level type, with the folder that declares it.</summary>
+    public static IEnumerable<(string Type, string Folder)> TypesIn(string directory) =>
+        SourcesIn(directory).SelectMany(file => DeclaredTypes(file.Code), (file, type) => (type, file.Folder));
+
     /// <summary>The uses that are part of a cycle: the used folder leads back to the using one.</summary>
     public static List<FolderUse> InCycles(IReadOnlyCollection<FolderUse> uses)
     {
@@ -79,6 +80,12 @@ internal static partial class FolderGraph
         }
         return seen;
     }
+
+    private static SourceFile[] SourcesIn(string directory) =>
+        [.. Directory.EnumerateFiles(directory, "*.cs", SearchOption.AllDirectories)
+            .Select(path => (Path: path, Folder: FolderOf(path, directory)))
+            .Where(file => file.Folder.Split('/') is not [_, "bin" or "obj", ..])
+            .Select(file => new SourceFile(file.Folder, Comment().Replace(File.ReadAllText(file.Path), "")))];
 
     private static string FolderOf(string path, string project) =>
         Path.GetRelativePath(Path.GetDirectoryName(project)!, Path.GetDirectoryName(path)!).Replace('\\', '/');

@@ -23,6 +23,23 @@ public class LayerTests
             + $"dependency. The edges with the fewest uses, usually the new ones, come first:\n{Describe(cyclic)}");
     }
 
+    /// <summary>Public types are exempt: programs name their namespaces.</summary>
+    [Theory]
+    [InlineData("BfsCore", "BfsCore")]
+    [InlineData("BfsClient", "bfs")]
+    [InlineData("BfsReplica", "BfsReplica")]
+    [InlineData("BfsHosting", "BfsHosting")]
+    public void The_namespace_of_an_internal_type_is_its_folder(string project, string assembly)
+    {
+        HashSet<string> exported =
+            [.. Assembly.Load(assembly).GetExportedTypes().Select(type => type.FullName!.Split('`')[0])];
+        (string Type, string Folder)[] types = [.. FolderGraph.TypesIn(Path.Combine(Repository.Root, project))
+            .Where(one => !exported.Contains(one.Type))];
+
+        Assert.NotEmpty(types);
+        Assert.All(types, one => Assert.Equal($"{one.Folder.Replace('/', '.')}.{one.Type.Split('.')[^1]}", one.Type));
+    }
+
     [Fact]
     public void Calls_signatures_and_inlined_constants_count_as_uses()
     {
