@@ -1,8 +1,7 @@
 using BfsCore.Hosting;
 using BfsCore.Membership;
+using BfsReplica;
 using BfsReplica.Commands;
-using BfsReplica.FileService;
-using BfsReplica.FileService.Diagnostics;
 
 if (args is [InspectionProgram.Verb or InspectionProgram.DecryptingVerb, ..])
 {
@@ -12,8 +11,4 @@ if (args is [SuccessionOrder.Verb, var order])
 {
     return SuccessionProgram.Run(order);
 }
-return ReplicaProgram.Run(args, new ServiceDefinition(Name: null, config => new DriveService(config))
-{
-    DescribePages = (region, start, pages) =>
-        [.. PageOwners.Describe(region, start, pages).Select(owner => owner.ToString())],
-});
+return ReplicaProgram.Run(args, DriveDefinition.Service);

@@ -1,4 +1,3 @@
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsCore.Storage;
@@ -45,7 +44,7 @@ internal sealed class ImageScrubber(StorageHost host, Replica replica, PagedStat
     private long _nextMeasureMillis;
 
     /// <summary>Null if the replica has no chunk store.</summary>
-    public FragmentScrubber? Fragments { get; set; }
+    public IFragmentScrubber? Fragments { get; set; }
 
     /// <summary>Called when a pass at full speed is complete, and the pages that it has found are repaired.</summary>
     public Action<long>? CheckEnded { get; set; }
@@ -161,7 +160,7 @@ internal sealed class ImageScrubber(StorageHost host, Replica replica, PagedStat
         }));
     }
 
-    private void CheckSlots(FragmentScrubber fragments, ScrubPace pace)
+    private void CheckSlots(IFragmentScrubber fragments, ScrubPace pace)
     {
         (int restarts, long began) = (_restarts, _system.NowMillis);
         _isScanning = true;

@@ -1,3 +1,4 @@
+using BfsCore.Host;
 using BfsCore.State;
 
 namespace BfsCore.Hosting;
@@ -14,4 +15,7 @@ public sealed record ServiceDefinition(string? Name, Func<ClusterConfig, IServic
     /// offset in the whole state, and page numbers in the whole state.
     /// </summary>
     public Func<StateRegion, long, IReadOnlyList<long>, IReadOnlyList<string?>>? DescribePages { get; init; }
+
+    /// <summary>Builds what the service runs beside the engine. An unreplicated server does not call it.</summary>
+    internal Func<PartContext, IServicePart[]> OpenParts { get; init; } = context => [new ActiveClients(context)];
 }

@@ -10,7 +10,7 @@ using BfsCore.State;
 namespace BfsCore.Host;
 
 /// <summary>A replica's side of <see cref="SessionQuery"/>.</summary>
-internal sealed class SessionAnswers
+internal sealed class SessionAnswers : IServicePart
 {
     /// <summary>Reports for members that are cached, for retransmitted queries.</summary>
     private const int MaxCached = 8;
@@ -23,7 +23,7 @@ internal sealed class SessionAnswers
 
     private readonly ClusterConfig _config;
     private readonly Replica _replica;
-    private readonly ISessionState? _service;
+    private readonly ISessionState _service;
     private readonly UdpTransport _transport;
     private readonly EventLoop _loop;
     private readonly AcceptedTickets _tickets;
@@ -34,23 +34,55 @@ internal sealed class SessionAnswers
     private long _publicMicros = -ReportMicros;
     private DriveFacts? _facts;
     private long _factsMicros = -FactsMicros;
+    private int _clientsMounted;
 
-    public SessionAnswers(ClusterConfig config, Replica replica, IService service, IStableStore store, ISigner signer,
-        UdpTransport transport, EventLoop loop)
+    public SessionAnswers(PartContext context, ISessionState service)
     {
-        (_replica, _service, _transport, _loop) = (replica, service as ISessionState, transport, loop);
-        _config = config;
-        _tickets = new AcceptedTickets(signer);
-        _presence = new ClientPresence([.. config.Clients.Select(client => client.Id)],
-            client => store.LoadCounter(client.Value));
-        OnSecond();
+        _config = context.Host.Config;
+        _replica = context.Replica;
+        _service = service;
+        _transport = context.Host.Transport;
+        _loop = context.Host.Loop;
+        _tickets = new AcceptedTickets(context.Signer);
+        _presence = new ClientPresence([.. _config.Clients.Select(client => client.Id)],
+            client => context.Store.LoadCounter(client.Value));
+        AddTo(context.Host.Calls);
     }
-
-    public int ClientsMounted { get; private set; }
 
     private long NowMicros => _loop.Now.MonotonicMicros;
 
-    public void AddTo(CallServer calls)
+    public void OnSecond()
+    {
+        _presence.NoteKeyRefreshes(NowMicros);
+        _clientsMounted = _presence.CountMounted(NowMicros);
+    }
+
+    public void AddFigures(ReplicaFigures figures, Instant now)
+    {
+        figures[Figure.ClientsMounted] = _clientsMounted;
+        if (RecentFacts() is { } facts)
+        {
+            AddDrive(figures, facts, now.WallNanos);
+        }
+    }
+
+    private static void AddDrive(ReplicaFigures figures, DriveFacts facts, long nowNanos)
+    {
+        figures[Figure.Sealed] = facts.IsSealed ? 1 : 0;
+        figures[Figure.Snapshots] = facts.Snapshots;
+        figures[Figure.NewestSnapshotAgeMicros] =
+            facts.NewestSnapshotNanos == 0 ? null : (nowNanos - facts.NewestSnapshotNanos) / 1000;
+        figures[Figure.SnapshotPeriodMicros] =
+            facts.SnapshotPeriodSeconds == 0 ? null : facts.SnapshotPeriodSeconds * TimeSpan.MicrosecondsPerSecond;
+        figures[Figure.SnapshotBytes] = facts.SnapshotBytes;
+        figures[Figure.Quotas] = facts.Quotas;
+        figures[Figure.FullestQuotaPercent] = facts.FullestQuotaPercent;
+        figures[Figure.EncryptedDirectories] = facts.Encryption?.Directories;
+        figures[Figure.EncryptedWithFormerClients] = facts.Encryption?.WithFormerClients;
+        figures[Figure.EncryptedWithoutClients] = facts.Encryption?.WithoutClients;
+    }
+
+    private void AddTo(CallServer calls)
     {
         calls.On(SessionQuery.Sessions, (_, _) => PublicReport());
         // An administrator's key gives no right to see the names of files.
@@ -65,13 +97,13 @@ internal sealed class SessionAnswers
         });
     }
 
-    /// <returns>Null if the service is no drive, and while its state cannot be read.</returns>
-    public DriveFacts? RecentFacts()
+    /// <returns>Null while the state cannot be read.</returns>
+    private DriveFacts? RecentFacts()
     {
         if (NowMicros - _factsMicros >= FactsMicros)
         {
             _factsMicros = NowMicros;
-            _facts = Read(() => _service?.ReadFacts(_replica.MembersInForce.Clients));
+            _facts = Read(() => _service.ReadFacts(_replica.MembersInForce.Clients));
         }
         return _facts;
     }
@@ -87,13 +119,6 @@ internal sealed class SessionAnswers
         {
             _presence.NoteBeacon(client.Id, beacon.Bounded(), _transport.HostOf(source), NowMicros);
         }
-    }
-
-    private void OnSecond()
-    {
-        _presence.NoteKeyRefreshes(NowMicros);
-        ClientsMounted = _presence.CountMounted(NowMicros);
-        _loop.AddTimer(TimeSpan.FromSeconds(1), OnSecond);
     }
 
     private SessionReport? PublicReport()
@@ -129,7 +154,7 @@ internal sealed class SessionAnswers
 
     private SessionReport? Sessions(bool forMember, ClientInfo? asker)
     {
-        SessionReport held = _service?.ReadSessions(forMember, asker) ?? new SessionReport([], []);
+        SessionReport held = _service.ReadSessions(forMember, asker);
         IEnumerable<ClientSession> sessions = _presence.AddTo(held.Clients, forMember, NowMicros)
             .Where(session => asker is not { IsConfined: true }
                 || _replica.MembersInForce.FindClient(session.Client)?.KeyOwner == asker.KeyOwner);
@@ -138,7 +163,7 @@ internal sealed class SessionAnswers
 
     private SnapshotReport? Snapshots(ClientInfo? asker)
     {
-        if (_service?.ReadSnapshots(_replica.VersionInForce ?? 0, _loop.Now.WallNanos) is not { } list)
+        if (_service.ReadSnapshots(_replica.VersionInForce ?? 0, _loop.Now.WallNanos) is not { } list)
         {
             return null;
         }

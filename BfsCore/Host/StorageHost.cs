@@ -1,5 +1,4 @@
 using BfsCore.Engine.ReplicatedState;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
@@ -31,7 +30,7 @@ internal sealed record StorageHost(IStorageSystem System, string Directory, Func
         new(SystemStorage.Instance, directory.Replica(id), () => new HostSpace(directory, config, id).FreeBytes)
         {
             ImageBytes = () => new StateFiles(directory.Replica(id)).ImageBytes,
-            ChunkBytes = () => OperatingSystem.IsLinux() ? ChunkDirectory.AllocatedBytes(directory.Replica(id)) : 0,
+            ChunkBytes = () => OperatingSystem.IsLinux() ? new StateFiles(directory.Replica(id)).ChunkBytes : 0,
         };
 
     public StateFile OpenState(ClusterConfig config, ILogger logger) =>

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
@@ -127,7 +126,7 @@ internal sealed class StateArchive(ClusterDirectory directory, ReplicaId id)
         DurableFile.SyncDirectory(target);
     }
 
-    private static string ChunksIn(string directory) => Path.Combine(directory, FragmentLayout.DirectoryName);
+    private static string ChunksIn(string directory) => Path.Combine(directory, StateFiles.ChunksName);
 
     private static void MoveChunks(string source, string target)
     {

@@ -79,7 +79,7 @@ internal sealed class BfsMount(string name, string[] initOptions, Func<ClusterCo
         }
         if (HasChunks)
         {
-            start.Environment[RunningReplica.TestFaultsVariable] = "1";
+            start.Environment[TestHooks.FaultsVariable] = "1";
         }
         ChildProgram.Run(start);
         _started = true;

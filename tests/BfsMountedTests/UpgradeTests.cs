@@ -69,7 +69,7 @@ public sealed class UpgradeTests : ClusterTest
     {
         string drive = Cluster.Start("--size", "64M", "--tolerate", "byzantine").Mount();
         using Process writer = Cluster.Launch("bash", "-c", Scripts.WriteUntilEnough(drive));
-        Cluster.Variables[RunningReplica.TestVersionVariable] = $"{Later}";
+        Cluster.Variables[TestHooks.VersionVariable] = $"{Later}";
         for (int replica = 0; replica < 4; replica++)
         {
             Assert.NotEqual(Later, Version());
@@ -94,7 +94,7 @@ public sealed class UpgradeTests : ClusterTest
         Assert.Contains("install a later one", stopped.GetProperty("problem").GetString());
 
         Cluster.Bfs("replica", "stop", "3");
-        Cluster.Variables[RunningReplica.TestVersionVariable] = $"{Later}";
+        Cluster.Variables[TestHooks.VersionVariable] = $"{Later}";
         Bfs("replica", "start", "3");
         Cluster.AwaitCaughtUp();
         // Now it is needed.

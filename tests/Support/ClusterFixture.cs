@@ -4,9 +4,9 @@ using System.Text.Json;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Status;
 using BfsCore;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Platform;
+using BfsCore.Storage.Image;
 
 namespace BfsTests;
 
@@ -149,7 +149,7 @@ internal sealed class ClusterFixture : IDisposable
     public JsonElement[] Replicas() => [.. Status().GetProperty("replicas").EnumerateArray()];
 
     /// <summary>What a replica's chunk store takes of the disk.</summary>
-    public long ChunkBytesOf(int replica) => ChunkDirectory.AllocatedBytes(Files.Replica(new ReplicaId(replica)));
+    public long ChunkBytesOf(int replica) => new StateFiles(Files.Replica(new ReplicaId(replica))).ChunkBytes;
 
     public void AwaitCaughtUp() => Bfs("status", "--wait", "120").Succeeded();
 

@@ -93,7 +93,7 @@ internal sealed partial class FromOptions(PlanOptions planOptions) : IOptionGrou
     {
         if (own.Length < plan.Replicas)
         {
-            string seeds = Path.Combine(directory.Replica(own[0]), FragmentSeeds.DirectoryName);
+            string seeds = Path.Combine(directory.Replica(own[0]), FragmentLayout.SeedsName);
             Output.Say("the other replicas fetch the drive from this machine. Keep the old directories until \"bfs "
                 + "status --wait 600\" succeeds" + (plan.Data == DataLayout.Coded ? $"; then remove {seeds}" : ""));
         }

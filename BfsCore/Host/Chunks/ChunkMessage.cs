@@ -1,7 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
 using BfsCore.Net.Datagrams;
 
@@ -28,7 +27,7 @@ internal struct ChunkHeader
 
     /// <summary>In a STORE of a whole chunk: a bit for each replica that is to get its fragment.</summary>
     /// <remarks>
-    /// In a FETCH: non-zero if a replica asks for its own fragment from <see cref="FragmentSeeds"/>. In a DEAD: a bit
+    /// In a FETCH: non-zero if a replica asks for its own fragment from the founder's seeds. In a DEAD: a bit
     /// for each slot whose fragment may be dropped.
     /// </remarks>
     public ulong Targets;

@@ -7,6 +7,9 @@ namespace BfsCore.Storage.Image;
 /// <summary>Inspects a replica's image and vote log in a directory, without opening or changing them.</summary>
 internal sealed class StateFiles(string directory)
 {
+    /// <summary>The directory in which the drive keeps its fragments, beside the image.</summary>
+    public const string ChunksName = "chunks";
+
     private const int MaxMetaBytes = 4096;
 
     /// <summary>The image's files first, then the log's.</summary>
@@ -26,6 +29,11 @@ internal sealed class StateFiles(string directory)
             return sizes.Contains(null) ? null : sizes.Sum();
         }
     }
+
+    /// <summary>What the fragments take of the disk.</summary>
+    [SupportedOSPlatform("linux")]
+    public long ChunkBytes => Path.Combine(directory, ChunksName) is var path && Directory.Exists(path)
+        ? Directory.GetFiles(path).Sum(file => LibC.AllocatedBytes(file) ?? 0) : 0;
 
     /// <summary>
     /// The checkpoint that the image claims to hold, or held before it became partial; null if state.meta is missing or

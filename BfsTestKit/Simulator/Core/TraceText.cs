@@ -1,7 +1,5 @@
-using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.Engine.Core;
-using BfsCore.Host.Chunks;
 using BfsCore.Messages;
 
 namespace BfsSim;
@@ -9,16 +7,19 @@ namespace BfsSim;
 /// <summary>A line per message for a reader of a trace.</summary>
 internal static class TraceText
 {
+    // Offsets in the drive's ChunkHeader, which the test kit cannot refer to.
+    private const int ChunkSlotAt = 12, ChunkDigestAt = 32;
+
     public static string Describe(byte[] message, ClusterConfig config)
     {
         if (!MessageHeader.TryReadTag(message, out MessageTag tag))
         {
             return $"malformed, {message.Length} bytes";
         }
-        if (ChunkTags.IsOfChunks(message) && message.Length >= ChunkHeader.SizeBytes)
+        if (ChunkTags.IsOfChunks(message) && message.Length >= ChunkDigestAt + Digest.SizeBytes)
         {
-            var header = MemoryMarshal.Read<ChunkHeader>(message);
-            return $"chunk {header.Tag} {message.Length} bytes slot {header.Slot} {header.Digest.ToString()[..8]}";
+            return $"chunk {(ChunkTag)tag} {message.Length} bytes slot {MessageHeader.U32(message, ChunkSlotAt)} "
+                + Digest.Read(message.AsSpan(ChunkDigestAt)).ToString()[..8];
         }
         if (tag == MessageTag.ViewChange && ViewChange.TryParse(message, config, out ViewChange viewChange))
         {

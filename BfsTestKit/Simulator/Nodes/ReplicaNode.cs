@@ -1,15 +1,12 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
 using BfsCore.Host;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting.Storage;
 using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Network;
 using BfsSim.Storage;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsSim.Nodes;
 
@@ -67,8 +64,11 @@ internal sealed class ReplicaNode : SimNode, IDisposable
 
     public ReplicaDisk Disk { get; }
 
-    /// <summary>Of its last process; null unless the service has chunks.</summary>
-    public ChunkStore? Chunks { get; private set; }
+    /// <summary>Builds what its service runs beside the engine, at each start; null if there is nothing.</summary>
+    public Func<SimPartContext, IServicePart>? OpenPart { get; init; }
+
+    /// <summary>Of its last process.</summary>
+    public IServicePart? Part { get; private set; }
 
     /// <summary>The protocol version that it supports from its next start on.</summary>
     public int Speaks { get; set; } = ProtocolVersion.Latest;
@@ -116,13 +116,14 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         new(Address, _config, _events, _random.Fork(), _options, _network, () => _keys, _service, _observer)
         {
             Speaks = Speaks,
+            OpenPart = OpenPart,
         };
 
     public void Start()
     {
         Replica.Start(Now);
         StartScrubbing();
-        OpenChunks();
+        StartPart();
         _process.Later(_random.Below(_timerMicros), OnTimer);
         WakeUpSoon();
     }
@@ -219,7 +220,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     protected override void Step(byte[] message, SourceAddress source)
     {
         _port.HandlingBytes = message.Length;
-        if (Chunks?.TryReceive(message) == true)
+        if (Part?.TryReceive(message) == true)
         {
             return;
         }
@@ -354,21 +355,20 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         }
     }
 
-    private void OpenChunks()
+    private void StartPart()
     {
-        if (_instance is not IChunkTable table)
+        if (OpenPart is null)
         {
             return;
         }
         (SimProcess process, Action<Action> post) = (_process, PosterOf(_process));
-        var host = new SimChunkHost(_events, _port, (micros, action) => process.Later(micros, () => Run(action)),
+        Part = OpenPart(new SimPartContext(_config, _events, _port, Replica, _instance, _storage, Disk.HostOf(process),
+            _scrubber, (micros, action) => process.Later(micros, () => Run(action)),
             (work, ended) => process.Start(work, job => post(() =>
             {
                 job.ThrowIfFailed();
                 ended();
-            })));
-        Chunks = ReplicaChunks.Open(_config, Replica, table, _storage, Disk.HostOf(process), host, NullLogger.Instance);
-        _scrubber.Fragments = Chunks.Scrubber;
+            }))));
     }
 
     private Replica NewReplica(ReplicaStorage storage)
@@ -424,7 +424,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         Run(() =>
         {
             _storage.OnSecond(Replica);
-            Chunks?.OnSecond();
+            Part?.OnSecond();
             TellVersion();
         });
     }

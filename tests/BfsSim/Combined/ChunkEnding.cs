@@ -1,6 +1,7 @@
 using BfsCore.Chunks;
 using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages;
+using BfsSim.Chunks;
 using BfsSim.Services;
 using BfsSim.Storage;
 
@@ -36,7 +37,7 @@ internal sealed class ChunkEnding(World world)
         KnownChunk[] readable = [.. Readable];
         world.Tally.Add("chunks: lost to more than f faults",
             Checker.NamedAt(world.Promises.Latest).Count - readable.Length);
-        world.Tally.Add(RepairedName, Present.Sum(m => m.Node.Chunks!.Health.RepairedBytes));
+        world.Tally.Add(RepairedName, Present.Sum(m => SimChunkPart.StoreOf(m.Node).Health.RepairedBytes));
         Array.ForEach(readable, Read);
         Checker.Check();
     }
@@ -52,7 +53,7 @@ internal sealed class ChunkEnding(World world)
             Reader.TryInvoke(ChunkRequests.Nothing(), RequestKind.Ordered, _ => { });
             foreach (Machine machine in Present.Where(NeedsScrubbing))
             {
-                machine.Node.Chunks!.Scrubber.Check(first: 0, pages: int.MaxValue, (_, _) => { });
+                SimChunkPart.StoreOf(machine.Node).Scrubber.Check(first: 0, pages: int.MaxValue, (_, _) => { });
             }
             world.Run(pause);
         }

@@ -7,6 +7,7 @@ using BfsCore.Model.Configuration;
 using BfsCore.State;
 using BfsReplica.FileService;
 using BfsSim.Byzantine;
+using BfsSim.Chunks;
 using BfsSim.Network;
 using BfsSim.Nodes;
 using BfsSim.Services;
@@ -97,7 +98,10 @@ internal sealed class World : IDisposable
         {
             int id = i;
             Machines[i] = new Machine(new ReplicaNode(i, Config, Events, random.Fork(), options, Network, NewKeys,
-                () => CreateOuter(id, hasBallast), Executions));
+                () => CreateOuter(id, hasBallast), Executions)
+            {
+                OpenPart = Chunks is null ? null : SimChunkPart.Open,
+            });
             Machines[i].Node.SavesPartial = givesUp => Transfers.OnPartialSave(Machines[id], givesUp);
         }
         Network.IsAt = (replica, host) => (host == MovedHost) == (Machines[replica].Node.Host == MovedHost);

@@ -7,6 +7,7 @@ using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Model.Configuration;
 using BfsReplica.FileService;
+using BfsSim.Chunks;
 using BfsSim.Combined;
 using BfsSim.Mounts.Kernel;
 using BfsSim.Network;
@@ -59,7 +60,10 @@ internal sealed class MountCluster : IDisposable
         ulong secret = random.NextUInt64();
         // The other profiles check the replicas' agreement.
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
-            options, Network, NewKeys, () => new DriveService(config), observer: null))];
+            options, Network, NewKeys, () => new DriveService(config), observer: null)
+        {
+            OpenPart = SimChunkPart.Open,
+        })];
         MountOptions[] each = [.. mounts];
         _newMount = (i, client) => new MountNode(i, each[i], config, Network, client, events,
             new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork(), caches ?? new());

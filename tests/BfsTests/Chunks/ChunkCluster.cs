@@ -10,6 +10,7 @@ using BfsCore.Messages.Misbehavior;
 using BfsCore.Model.Configuration;
 using BfsSim;
 using BfsSim.Byzantine;
+using BfsSim.Chunks;
 using BfsSim.Combined;
 using BfsSim.Services;
 using BfsSim.Storage;
@@ -181,7 +182,7 @@ internal sealed class ChunkCluster : IDisposable
 
     public int HolderOf(ChunkId chunk, int fragment) => ChunkShape.ReplicaOf(fragment, chunk.Slot, Machines.Length);
 
-    public ChunkHealth HealthOf(int replica) => Machines[replica].Node.Chunks!.Health;
+    public ChunkHealth HealthOf(int replica) => SimChunkPart.StoreOf(Machines[replica].Node).Health;
 
     public void Stop(int replica)
     {
@@ -217,7 +218,7 @@ internal sealed class ChunkCluster : IDisposable
     public void Scrub(int replica, uint slot)
     {
         bool hasEnded = false;
-        Machines[replica].Node.Chunks!.Scrubber.Check(slot, pages: 1, (_, _) => hasEnded = true);
+        SimChunkPart.StoreOf(Machines[replica].Node).Scrubber.Check(slot, pages: 1, (_, _) => hasEnded = true);
         Run(() => hasEnded);
     }
 

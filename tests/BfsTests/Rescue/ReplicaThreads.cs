@@ -3,7 +3,7 @@ using BfsCore.FileProtocol;
 using BfsCore.Host;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
-using BfsReplica.FileService;
+using BfsReplica;
 using BfsTests.Snfsd;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -72,8 +72,8 @@ internal sealed class ReplicaThreads : IAsyncDisposable
     {
         public Running(ClusterDirectory home, int id)
         {
-            Replica = new RunningReplica(home, new(id), new ServiceDefinition(null, c => new DriveService(c)),
-                NullLogger.Instance, this, new ReplicaStart { HoldsKey = true });
+            Replica = new RunningReplica(home, new(id), DriveDefinition.Service, NullLogger.Instance, this,
+                new ReplicaStart { HoldsKey = true });
             Ended = Task.Factory.StartNew(Replica.Run, CancellationToken.None, TaskCreationOptions.LongRunning,
                 TaskScheduler.Default);
         }

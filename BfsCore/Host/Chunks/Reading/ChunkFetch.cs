@@ -1,6 +1,5 @@
 using System.Numerics;
 using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
 
 namespace BfsCore.Host.Chunks.Reading;
@@ -12,7 +11,7 @@ namespace BfsCore.Host.Chunks.Reading;
 internal sealed record FetchGoal(ChunkId Chunk, int[] Fragments, int FirstBlock, int Blocks, bool Decodes)
 {
     /// <summary>
-    /// Ask all other replicas for the one fragment: any may have it in its <see cref="FragmentSeeds"/>.
+    /// Ask all other replicas for the one fragment: any may have it among its seeds.
     /// </summary>
     public bool IsOfSeed { get; init; }
 

@@ -1,5 +1,4 @@
 using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Store;
 
 namespace BfsCore.Host.Chunks.Reading;
 
@@ -67,7 +66,7 @@ internal sealed class ChunkFetcher(ChunkPort port, Action<int> onFalseAnswer)
         Start(new FetchGoal(chunk, [fragment], 0, chunk.Shape.FragmentBlocks, Decodes: chunk.DataFragments > 1), ended);
 
     /// <summary>
-    /// Fetches this replica's own fragment from the <see cref="FragmentSeeds"/> of the cluster's founder.
+    /// Fetches this replica's own fragment from the seeds of the cluster's founder.
     /// </summary>
     public void FetchSeed(ChunkId chunk, int fragment, Action<FetchStatus, ChunkData?> ended) =>
         Start(new FetchGoal(chunk, [fragment], 0, chunk.Shape.FragmentBlocks, Decodes: false) { IsOfSeed = true },

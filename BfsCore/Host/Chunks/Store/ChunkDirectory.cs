@@ -1,4 +1,3 @@
-using BfsCore.Platform;
 using BfsCore.Storage;
 
 namespace BfsCore.Host.Chunks.Store;
@@ -17,14 +16,6 @@ internal sealed class ChunkDirectory(IStorageSystem system, string replicaDirect
     /// </summary>
     private readonly HashSet<IPunchableFile> _durablyNamed = [];
     private readonly Lock _lock = new();
-
-    /// <summary>The disk space that the chunk store in a local replica's directory occupies.</summary>
-    [SupportedOSPlatform("linux")]
-    public static long AllocatedBytes(string replicaDirectory)
-    {
-        string path = Path.Combine(replicaDirectory, FragmentLayout.DirectoryName);
-        return Directory.Exists(path) ? Directory.GetFiles(path).Sum(file => LibC.AllocatedBytes(file) ?? 0) : 0;
-    }
 
     /// <returns>Null if there is no such file.</returns>
     public IPunchableFile? Open(string name)

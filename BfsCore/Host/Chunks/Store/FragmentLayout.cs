@@ -1,13 +1,17 @@
 using BfsCore.Chunks;
 using BfsCore.Messages;
 using BfsCore.Storage;
+using BfsCore.Storage.Image;
 
 namespace BfsCore.Host.Chunks.Store;
 
 /// <summary>Where the fragments of a replica's directory are (docs/internals/chunks.md, "Files").</summary>
 internal static class FragmentLayout
 {
-    public const string DirectoryName = "chunks";
+    public const string DirectoryName = StateFiles.ChunksName;
+
+    /// <summary>The directory in which the founder of a cluster keeps the other replicas' fragments.</summary>
+    public const string SeedsName = "seeds";
 
     private const uint SlotsPerSegment = 16_384;
 

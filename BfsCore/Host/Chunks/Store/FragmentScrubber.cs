@@ -6,19 +6,16 @@ namespace BfsCore.Host.Chunks.Store;
 /// The chunk store's part of a scrubbing pass. Like the image's part, it measures work in pages: one for each slot,
 /// plus the pages of the slot's fragment.
 /// </summary>
-internal sealed class FragmentScrubber(IAgreedSlots slots, SlotSurvey survey, FragmentAudit audit)
+internal sealed class FragmentScrubber(IAgreedSlots slots, SlotSurvey survey, FragmentAudit audit) : IFragmentScrubber
 {
     /// <summary>An estimate, which omits the one page for each slot.</summary>
     public long PagesInPass => survey.Totals.DiskBytes / ChunkShape.BlockBytes;
 
-    /// <summary>Counts the STOREs and FETCHes received. Scrubbing yields to that traffic.</summary>
+    /// <summary>Counts the STOREs and FETCHes received.</summary>
     public long UserMessages { get; set; }
 
-    /// <summary>False also while the state is not whole.</summary>
     public bool HasSlotsFrom(uint slot) => slot < slots.EndSlot;
 
-    /// <summary>Checks consecutive slots until they add up to the given number of pages, or the table ends.</summary>
-    /// <param name="ended">Gets the first slot that was not checked, and the pages of those that were.</param>
     public void Check(uint first, int pages, Action<uint, int> ended)
     {
         CheckFrom(first, done: 0);

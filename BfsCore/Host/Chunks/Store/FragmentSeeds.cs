@@ -9,11 +9,9 @@ namespace BfsCore.Host.Chunks.Store;
 /// </summary>
 internal sealed class FragmentSeeds(IStorageSystem system, string replicaDirectory, int replicas)
 {
-    public const string DirectoryName = "seeds";
-
     /// <summary>Where one replica's seed is, laid out like that replica's directory.</summary>
     public static string PathOf(string replicaDirectory, int replica) =>
-        Path.Combine(replicaDirectory, DirectoryName, FormattableString.Invariant($"replica-{replica}"));
+        Path.Combine(replicaDirectory, FragmentLayout.SeedsName, FormattableString.Invariant($"replica-{replica}"));
 
     /// <summary>No file stays open, because the operator removes the seeds while this replica runs.</summary>
     /// <returns>The asker's own fragment, as <see cref="FragmentLayout.Read"/> gives it.</returns>
