@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

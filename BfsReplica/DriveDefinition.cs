@@ -1,5 +1,5 @@
-using BfsCore.Host;
 using BfsCore.Hosting;
+using BfsDrive.Sessions;
 using BfsReplica.ChunkStore;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Diagnostics;

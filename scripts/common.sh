@@ -161,7 +161,7 @@ END
 
 # build_is_fresh DLL STAMP: whether the binaries are newer than their sources (directories too: files may be gone).
 build_is_fresh() {
-  local sources=(BfsCore BfsReplica BfsClient packaging/monitoring packaging/native.props
+  local sources=(BfsCore BfsDrive BfsReplica BfsClient packaging/monitoring packaging/native.props
     Directory.Build.props Directory.Packages.props .editorconfig BannedSymbols.txt)
   case $1 in
     "$BENCH_DLL" | "$COMPARISON_DLL") sources+=(benchmarks BfsTestKit) ;;

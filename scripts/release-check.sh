@@ -49,7 +49,7 @@ CUT
 
 # is_unchanged_since COMMIT: whether the stage still checks the same code. The manual and the tests do not count.
 is_unchanged_since() {
-  local checked=(BfsCore BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props
+  local checked=(BfsCore BfsDrive BfsHosting BfsReplica BfsClient BfsTestKit Directory.Build.props
     Directory.Packages.props packaging 'scripts/package*')
   # The models run no code of the product.
   [ "$stage" != models ] || checked=(models scripts/check-models.sh)

@@ -1,8 +1,8 @@
 using BfsClient.Commands.Status;
-using BfsCore.Host.Sessions;
 using BfsCore.Messages.Misbehavior;
 using BfsCore.Net.Calls;
 using BfsCore.Supervisor;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Dashboard;
 

@@ -3,10 +3,9 @@ using BfsClient.Commands.Members;
 using BfsClient.Commands.Status;
 using BfsClient.Mount.Statistics;
 using BfsCore;
-using BfsCore.Host.Sessions;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 using BfsCore.Supervisor;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Dashboard;
 

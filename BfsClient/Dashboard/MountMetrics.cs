@@ -1,7 +1,6 @@
 using BfsClient.Commands.Status;
 using BfsClient.Mount.Statistics;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 
 namespace BfsClient.Dashboard;

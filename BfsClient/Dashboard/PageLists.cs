@@ -3,7 +3,7 @@ using BfsClient.Commands.Members;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Statistics;
-using BfsCore.Host.Sessions;
+using BfsDrive.Sessions;
 using static BfsClient.Dashboard.PageText;
 
 namespace BfsClient.Dashboard;

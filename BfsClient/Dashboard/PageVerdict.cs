@@ -1,7 +1,6 @@
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Model.Configuration;
 using Spectre.Console;
 
 namespace BfsClient.Dashboard;

@@ -3,10 +3,10 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Status;
 using BfsClient.Mount.Statistics;
 using BfsCore;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Net.Calls;
 using BfsCore.Platform;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Dashboard;
 

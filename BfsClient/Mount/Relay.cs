@@ -3,11 +3,11 @@ using BfsClient.Mount.Dokan;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Net.Calls;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Mount;
 

@@ -1,10 +1,10 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Messages.Misbehavior;
 using BfsCore.Net.Calls;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Mount;
 

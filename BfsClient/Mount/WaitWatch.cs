@@ -1,8 +1,8 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
-using BfsCore.Host.Sessions;
 using BfsCore.Net.Calls;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Mount;
 

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using BfsCore.Model.Configuration;
 
 namespace BfsCore.Membership;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using BfsCore.Hosting.Net;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Datagrams;
 
 namespace BfsCore.Net;

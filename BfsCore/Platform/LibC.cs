@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using BfsCore.Model.Configuration;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Platform;

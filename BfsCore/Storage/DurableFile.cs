@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 using Microsoft.Win32.SafeHandles;
 

@@ -1,6 +1,5 @@
 using System.Reflection;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using BfsCore.Storage;
 using Microsoft.Win32.SafeHandles;
 

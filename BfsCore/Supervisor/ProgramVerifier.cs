@@ -1,6 +1,5 @@
 using System.Globalization;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Supervisor;

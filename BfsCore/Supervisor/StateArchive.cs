@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using BfsCore.Hosting;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 using BfsCore.Storage;
 using BfsCore.Storage.Image;

@@ -1,13 +1,12 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Host;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Net.Calls;
 using BfsCore.Net.Datagrams;
 using BfsCore.Replication;
 using BfsCore.State;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
 
 namespace BfsReplica.ChunkStore;
 
@@ -21,7 +20,7 @@ internal sealed class ChunkPart : IServicePart, IDisposable
     private readonly Replica _replica;
     private readonly LoopChunkHost _threads;
     private readonly LyingChunkHost? _liar;
-    private readonly BfsCore.Host.Chunks.Store.ChunkStore _store;
+    private readonly ChunkStore _store;
     private readonly TransferMeter _repair = new();
 
     public ChunkPart(PartContext context, IChunkTable table)

@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsReplica.FileService.Diagnostics.Tables;
-using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;
 using BfsReplica.Offline.Rescue;
 

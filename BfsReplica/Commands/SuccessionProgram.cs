@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Membership;
+using BfsDrive.Chunks.Fragments;
 using BfsReplica.Offline;
 using BfsReplica.Succession;
 

@@ -1,9 +1,9 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Model;
 using BfsCore.State;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Operations;

@@ -1,4 +1,4 @@
-using BfsCore.Chunks;
+using BfsDrive.Chunks;
 using BfsReplica.FileService.Diagnostics.Tables;
 using BfsReplica.FileService.Storage;
 

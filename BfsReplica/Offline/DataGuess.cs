@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline;

@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.Chunks;
+using BfsDrive.Chunks;
 
 namespace BfsReplica.Offline;
 

@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Storage;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsReplica.ChunkStore;
 
 namespace BfsReplica.Offline;
 

@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
-using BfsCore.Host.Chunks.Writing;
 using BfsCore.Storage;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Chunks.Writing;
+using BfsReplica.ChunkStore;
 using BfsReplica.Offline;
 using BfsReplica.Offline.Rescue;
 

@@ -1,11 +1,11 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Host;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks;
+using BfsReplica.ChunkStore;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;

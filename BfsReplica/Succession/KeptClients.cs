@@ -1,7 +1,7 @@
 using BfsCore;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Membership;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks.Fragments;
 
 namespace BfsReplica.Succession;
 

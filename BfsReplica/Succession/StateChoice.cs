@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.Model.Configuration;
 
 namespace BfsReplica.Succession;
 

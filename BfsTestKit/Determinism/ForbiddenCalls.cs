@@ -1,6 +1,5 @@
 using System.Reflection;
 using BfsCore;
-using BfsCore.Model.Configuration;
 
 namespace BfsTestKit.Determinism;
 

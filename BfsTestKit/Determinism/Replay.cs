@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.Model.Configuration;
 using BfsCore.State;
 
 namespace BfsTestKit.Determinism;

@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.Engine.Ordering;
 using BfsCore.Model;
 using BfsCore.Replication;
 using BfsCore.State;

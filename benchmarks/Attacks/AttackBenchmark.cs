@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using BfsCore;
-using BfsCore.Model.Configuration;
 
 namespace BfsBench;
 

@@ -6,12 +6,10 @@ using BfsCore.Engine;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Storage;
-using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsCore.Storage.Image;
 using BfsReplica.FileService;
-using BfsReplica.FileService.Storage;
 
 namespace BfsBench;
 

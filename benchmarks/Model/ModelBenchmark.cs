@@ -1,6 +1,5 @@
 using System.Globalization;
 using BfsCore;
-using BfsCore.Model.Configuration;
 
 namespace BfsBench;
 

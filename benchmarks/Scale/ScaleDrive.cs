@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Protocol;
 
 namespace BfsBench;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
-using BfsCore.Host.Chunks.Store;
+using BfsDrive.Chunks.Fragments;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsBench;

@@ -3,7 +3,6 @@ using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Membership;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 
 namespace BfsBench;

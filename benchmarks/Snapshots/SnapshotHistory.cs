@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsBench;
 

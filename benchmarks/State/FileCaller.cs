@@ -1,8 +1,7 @@
 using System.Text;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsBench;
 

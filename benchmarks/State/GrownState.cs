@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Replication;
 using BfsCore.State;

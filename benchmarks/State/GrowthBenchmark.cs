@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsBench;
 

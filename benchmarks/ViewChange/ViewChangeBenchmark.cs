@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using BfsCore;
-using BfsCore.Model.Configuration;
 using BfsCore.State;
 using Spectre.Console;
 

@@ -1,11 +1,10 @@
 using BfsBench;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Replication;
 using BfsCore.Storage.Image;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
-using BfsReplica.FileService.Storage;
 using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Benchmarks;

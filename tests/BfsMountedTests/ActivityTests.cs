@@ -3,8 +3,8 @@ using System.Text.Json;
 using BfsClient.Commands.Relays;
 using BfsClient.Mount.Statistics;
 using BfsCore;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
+using BfsDrive.Sessions;
 
 namespace BfsTests.Mounted;
 

@@ -5,7 +5,6 @@ using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Membership;
-using BfsCore.Model.Configuration;
 
 namespace BfsTests.Mounted;
 

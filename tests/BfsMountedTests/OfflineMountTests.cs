@@ -3,7 +3,6 @@ using System.Text.Json;
 using BfsClient.Commands.Relays;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.Model.Configuration;
 
 namespace BfsTests.Mounted;
 

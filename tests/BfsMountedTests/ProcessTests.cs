@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text;
 using BfsCore;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 using BfsCore.Supervisor;
 

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Engine.ReplicatedState;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 using BfsCore.Supervisor;
 

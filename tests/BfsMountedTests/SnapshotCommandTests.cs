@@ -2,9 +2,9 @@ using System.Text.Json;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Mounted;
 

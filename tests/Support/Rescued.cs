@@ -1,6 +1,6 @@
 using System.Formats.Tar;
 using System.Text.Json;
-using BfsCore.FileEncryption;
+using BfsDrive.Encryption;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Offline.Rescue;

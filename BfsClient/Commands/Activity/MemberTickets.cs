@@ -1,8 +1,8 @@
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Membership;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Activity;
 

@@ -1,7 +1,6 @@
 using BfsClient.Mount.Windows;
 using BfsCore;
-using BfsCore.Host.Sessions;
-using BfsCore.Model.Configuration;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Activity;
 

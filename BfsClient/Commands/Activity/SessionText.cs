@@ -19,7 +19,7 @@ internal static class SessionText
             console.Write(TableOf(["file", "lock", "bytes", "client"], list.Locks.Select(Cells)));
         }
         long locks = list.Clients.Sum(client => (long)client.Locks);
-        if (list.Locks.Count >= BfsCore.Host.Sessions.SessionReport.MaxLocks && locks > list.Locks.Count)
+        if (list.Locks.Count >= BfsDrive.Sessions.SessionReport.MaxLocks && locks > list.Locks.Count)
         {
             console.WriteLine($"{list.Locks.Count} of {locks} locks are listed");
         }

@@ -4,8 +4,8 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Activity;
 

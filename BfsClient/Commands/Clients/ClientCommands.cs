@@ -3,12 +3,11 @@ using BfsClient.Commands.Encrypting;
 using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
-using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Clients;
 

@@ -2,9 +2,9 @@ using System.CommandLine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Cluster;
 

@@ -8,7 +8,6 @@ using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Membership;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 using Spectre.Console;
 

@@ -5,9 +5,9 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

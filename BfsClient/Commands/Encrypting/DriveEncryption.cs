@@ -6,9 +6,9 @@ using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

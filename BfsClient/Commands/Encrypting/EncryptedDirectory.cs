@@ -4,9 +4,9 @@ using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

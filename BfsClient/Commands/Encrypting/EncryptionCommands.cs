@@ -1,14 +1,13 @@
 using System.CommandLine;
-using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Platform;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

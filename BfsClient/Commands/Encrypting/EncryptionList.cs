@@ -8,10 +8,8 @@ using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

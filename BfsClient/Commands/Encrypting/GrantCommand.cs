@@ -4,8 +4,7 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
 
 namespace BfsClient.Commands.Encrypting;
 

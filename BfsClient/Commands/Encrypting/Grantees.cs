@@ -2,9 +2,8 @@ using BfsClient.Commands.Members;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileEncryption;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
 
 namespace BfsClient.Commands.Encrypting;
 

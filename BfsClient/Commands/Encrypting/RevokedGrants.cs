@@ -6,9 +6,9 @@ using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

@@ -6,9 +6,8 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Encrypting;
 

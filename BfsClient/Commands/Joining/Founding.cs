@@ -6,7 +6,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Membership.Joining;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Datagrams;
 
 namespace BfsClient.Commands.Joining;

@@ -5,11 +5,11 @@ using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Host;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Model.Configuration;
 using BfsCore.Platform;
+using BfsDrive.Chunks.Fragments;
 
 namespace BfsClient.Commands.Joining;
 

@@ -7,7 +7,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Membership.Joining;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 
 namespace BfsClient.Commands.Joining;

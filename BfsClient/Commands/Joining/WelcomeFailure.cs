@@ -1,4 +1,3 @@
-using BfsClient.Mount.Rpc;
 using BfsCore.Membership.Joining;
 using BfsCore.Net.Datagrams;
 

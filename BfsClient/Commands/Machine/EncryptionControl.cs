@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Machine;
 

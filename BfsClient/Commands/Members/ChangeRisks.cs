@@ -2,10 +2,10 @@ using BfsClient.Commands.Settings;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Members;
 

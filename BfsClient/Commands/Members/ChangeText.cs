@@ -1,9 +1,9 @@
 using BfsClient.Commands.Operators;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Membership.Joining;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Members;
 

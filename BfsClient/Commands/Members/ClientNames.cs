@@ -1,7 +1,6 @@
 using System.Globalization;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Members;
 

@@ -2,7 +2,6 @@ using System.Globalization;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Messages.Misbehavior;
-using BfsCore.Model.Configuration;
 
 namespace BfsClient.Commands.Misbehavior;
 

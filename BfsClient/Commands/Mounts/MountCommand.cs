@@ -13,7 +13,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Messages.Members;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 
 namespace BfsClient.Commands.Mounts;

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Runtime.InteropServices;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Mounts;
 

@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Mounts;

@@ -4,11 +4,11 @@ using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Membership;
 using BfsCore.Net.Calls;
 using BfsCore.Platform;
+using BfsDrive.Sessions;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands.Relays;

@@ -5,10 +5,10 @@ using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Hosting;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Replicas;
 

@@ -6,7 +6,6 @@ using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform;
 using BfsCore.Supervisor;
 using static System.FormattableString;

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Rewriting;
 

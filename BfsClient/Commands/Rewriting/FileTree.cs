@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Rewriting;
 

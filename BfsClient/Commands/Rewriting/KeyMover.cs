@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Rewriting;
 

@@ -9,7 +9,6 @@ using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Service;

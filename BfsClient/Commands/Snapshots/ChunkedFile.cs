@@ -1,7 +1,7 @@
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -2,7 +2,7 @@ using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

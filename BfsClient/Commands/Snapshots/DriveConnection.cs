@@ -2,11 +2,10 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Membership;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
 

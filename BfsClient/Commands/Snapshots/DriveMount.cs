@@ -1,12 +1,11 @@
 using System.Runtime.InteropServices;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
-using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

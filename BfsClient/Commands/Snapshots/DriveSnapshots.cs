@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Text;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

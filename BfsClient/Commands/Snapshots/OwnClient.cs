@@ -5,11 +5,11 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.Host.Sessions;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Membership;
 using BfsCore.Platform;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,6 +1,6 @@
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,8 +1,8 @@
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,9 +1,9 @@
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

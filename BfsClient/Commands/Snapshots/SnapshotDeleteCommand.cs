@@ -1,9 +1,9 @@
 using System.CommandLine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,6 +1,6 @@
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -3,8 +3,8 @@ using BfsClient.Commands.Activity;
 using BfsClient.Commands.Status;
 using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Snapshots;
 

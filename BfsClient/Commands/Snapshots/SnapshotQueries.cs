@@ -1,5 +1,5 @@
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

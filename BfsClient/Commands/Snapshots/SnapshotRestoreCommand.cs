@@ -5,8 +5,7 @@ using System.Text.Json;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 using BfsClient.Commands.Members;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

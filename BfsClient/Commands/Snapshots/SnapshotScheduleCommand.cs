@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Text.Json;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

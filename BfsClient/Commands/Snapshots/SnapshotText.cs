@@ -1,7 +1,7 @@
 using System.Globalization;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using Spectre.Console;
 
 namespace BfsClient.Commands.Snapshots;

@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Snapshots;
 

@@ -1,5 +1,5 @@
-using BfsCore.Host.Sessions;
 using BfsCore.Net.Calls;
+using BfsDrive.Sessions;
 
 namespace BfsClient.Commands.Status;
 

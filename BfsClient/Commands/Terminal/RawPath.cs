@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Text;
 using System.Text.Unicode;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Terminal;
 

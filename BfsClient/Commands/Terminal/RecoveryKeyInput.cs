@@ -1,6 +1,6 @@
 using System.Text;
-using BfsCore.FileEncryption;
 using BfsCore.Platform;
+using BfsDrive.Encryption;
 
 namespace BfsClient.Commands.Terminal;
 

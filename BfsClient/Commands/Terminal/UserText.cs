@@ -1,5 +1,5 @@
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Commands.Terminal;
 

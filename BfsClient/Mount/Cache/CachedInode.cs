@@ -1,6 +1,6 @@
 using System.Numerics;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Cache;
 

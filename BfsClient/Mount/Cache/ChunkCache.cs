@@ -1,7 +1,7 @@
 using BfsClient.Mount.Async;
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Client;
-using BfsCore.Host.Chunks.Reading;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Chunks.Reading;
 
 namespace BfsClient.Mount.Cache;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsClient.Mount.Rpc.FileTypes;
 
 namespace BfsClient.Mount.Cache;

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Async;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Cache;
 

@@ -3,8 +3,8 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 using DokanNet;
 using DokanNet.Logging;
 

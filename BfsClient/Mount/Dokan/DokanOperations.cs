@@ -217,7 +217,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         volumeLabel.SetString(volume.Label);
         fileSystemName.SetString(FileSystemName);
         features = FileSystemFeatures.CasePreservedNames | FileSystemFeatures.UnicodeOnDisk;
-        maximumComponentLength = BfsCore.FileProtocol.FileLimits.MaxNameBytes;
+        maximumComponentLength = BfsDrive.Protocol.FileLimits.MaxNameBytes;
         volumeSerialNumber = volume.Serial;
         return Status.Success;
     }

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsClient.Mount.Fuse.FuseTimes;
 
 namespace BfsClient.Mount.Fuse;

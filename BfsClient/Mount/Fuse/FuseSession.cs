@@ -1,8 +1,8 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Fuse;
 

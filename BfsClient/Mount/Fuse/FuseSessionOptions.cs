@@ -1,5 +1,5 @@
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Fuse;
 

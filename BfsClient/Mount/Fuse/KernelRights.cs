@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Fuse;
 

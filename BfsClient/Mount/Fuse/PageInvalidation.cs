@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Fuse;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Statistics;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Fuse;
 

@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Fuse;
 

@@ -2,9 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using BfsClient.Mount.Async;
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Client;
 using BfsCore.Host.Clients;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -13,6 +10,9 @@ using BfsCore.Messages.Misbehavior;
 using BfsCore.Model;
 using BfsCore.Net.Datagrams;
 using BfsCore.Net.Streams;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Rpc;
 

@@ -1,6 +1,6 @@
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Client;
-using BfsCore.Host.Chunks.Reading;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Chunks.Reading;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Rpc;
 

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Client;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Rpc;
 

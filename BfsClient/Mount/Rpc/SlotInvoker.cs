@@ -1,11 +1,10 @@
 using System.Buffers.Binary;
 using System.Threading.Tasks.Sources;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
 using BfsCore.Model;
-using BfsCore.Net.Calls;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Rpc;
 

@@ -3,10 +3,10 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.Chunks;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Reading;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Reading;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

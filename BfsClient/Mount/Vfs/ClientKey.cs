@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

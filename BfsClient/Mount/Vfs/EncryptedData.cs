@@ -2,8 +2,8 @@ using System.Buffers;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using BfsDrive.Protocol;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,9 +1,8 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

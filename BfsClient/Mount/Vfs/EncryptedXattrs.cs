@@ -1,8 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -2,8 +2,8 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -2,9 +2,8 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
 using BfsCore.Platform.Logging;
+using BfsDrive.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Mount.Vfs;

@@ -2,8 +2,8 @@ using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.Host.Chunks.Client;
 using BfsCore.Hosting;
+using BfsDrive.Chunks.Client;
 
 namespace BfsClient.Mount.Vfs;
 

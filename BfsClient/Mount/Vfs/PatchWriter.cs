@@ -3,9 +3,9 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsClient.Mount.Vfs;
 

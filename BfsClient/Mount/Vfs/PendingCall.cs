@@ -1,6 +1,6 @@
 using BfsClient.Mount.Statistics;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

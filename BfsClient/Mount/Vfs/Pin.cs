@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

@@ -1,7 +1,7 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsClient.Mount.Rpc.FileTypes;
 
 namespace BfsClient.Mount.Vfs;

@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Client;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

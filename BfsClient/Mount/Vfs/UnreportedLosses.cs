@@ -1,5 +1,5 @@
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

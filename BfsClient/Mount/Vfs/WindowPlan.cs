@@ -1,6 +1,6 @@
 using BfsClient.Mount.WriteBack;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Vfs;
 

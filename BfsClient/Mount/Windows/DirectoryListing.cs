@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Windows;
 

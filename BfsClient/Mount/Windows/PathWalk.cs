@@ -1,7 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Windows;
 

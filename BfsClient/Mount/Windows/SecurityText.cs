@@ -1,5 +1,5 @@
 using System.Globalization;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.Windows;
 

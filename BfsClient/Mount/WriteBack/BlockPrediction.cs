@@ -1,7 +1,7 @@
 using System.Numerics;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

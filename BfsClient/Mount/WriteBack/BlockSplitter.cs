@@ -1,5 +1,4 @@
-using BfsCore.FileProtocol;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsClient.Mount.WriteBack;
 

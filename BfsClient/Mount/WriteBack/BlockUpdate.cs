@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using BfsDrive.Protocol;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,10 +1,10 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks.Client;
-using BfsCore.Host.Chunks.Writing;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Chunks.Writing;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -3,9 +3,8 @@ using System.Text;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

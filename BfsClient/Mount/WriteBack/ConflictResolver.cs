@@ -1,5 +1,5 @@
 using BfsClient.Mount.Async;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

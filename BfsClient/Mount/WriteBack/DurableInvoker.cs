@@ -1,6 +1,6 @@
 using System.Buffers;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

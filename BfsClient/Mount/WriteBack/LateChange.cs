@@ -1,9 +1,8 @@
 using System.Buffers.Binary;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

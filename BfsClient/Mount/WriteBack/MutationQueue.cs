@@ -1,7 +1,7 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -2,8 +2,7 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,7 +1,7 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

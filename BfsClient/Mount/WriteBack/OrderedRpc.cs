@@ -1,6 +1,6 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,8 +1,7 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using static BfsClient.Mount.Rpc.FileTypes;
 
 namespace BfsClient.Mount.WriteBack;

@@ -1,7 +1,6 @@
 using System.Buffers;
-using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,7 +1,7 @@
 using System.Buffers;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

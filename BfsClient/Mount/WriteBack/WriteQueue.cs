@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsClient.Mount.WriteBack;
 

@@ -1,6 +1,5 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
-using BfsCore.Engine.Execution;
 
 namespace BfsCore.Engine.Core;
 

@@ -1,5 +1,4 @@
 using BfsCore.Host;
-using BfsCore.Model.Configuration;
 using BfsCore.Platform.Logging;
 using BfsCore.Supervisor;
 using Microsoft.Extensions.Logging;

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text;
-using BfsCore.Model.Configuration;
 
 namespace BfsCore.Membership.Joining;
 

@@ -1,5 +1,3 @@
-using BfsCore.Net.Datagrams;
-
 namespace BfsCore.Net.Channels;
 
 internal enum PacketKind

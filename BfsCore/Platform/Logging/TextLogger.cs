@@ -1,5 +1,4 @@
 using System.Globalization;
-using BfsCore.Model.Configuration;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Platform.Logging;

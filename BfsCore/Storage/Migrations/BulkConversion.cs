@@ -1,5 +1,4 @@
 using BfsCore.Hosting.Storage;
-using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsCore.Storage.Image;
 using Microsoft.Extensions.Logging;

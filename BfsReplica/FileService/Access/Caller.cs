@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.FileService.Access;

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Access;
 

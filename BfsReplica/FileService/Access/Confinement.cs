@@ -1,7 +1,7 @@
 using System.Text;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 using Directory = BfsReplica.FileService.Storage.Directory;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.FileService.Diagnostics;

@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.FileService.Files;

@@ -1,9 +1,8 @@
-using BfsCore.FileProtocol;
-using BfsCore.Messages;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsReplica.FileService.Operations;
 

@@ -1,5 +1,5 @@
 using System.Numerics;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;

@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;

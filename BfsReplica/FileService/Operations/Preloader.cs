@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;

@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.FileService.Quotas;

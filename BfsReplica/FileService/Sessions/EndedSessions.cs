@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Operations;

@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;

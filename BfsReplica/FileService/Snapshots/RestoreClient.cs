@@ -1,6 +1,5 @@
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Operations;
 using BfsReplica.FileService.Storage;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 using Directory = BfsReplica.FileService.Storage.Directory;
 

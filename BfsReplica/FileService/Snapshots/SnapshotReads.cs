@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Operations;
 using BfsReplica.FileService.Storage;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Operations;

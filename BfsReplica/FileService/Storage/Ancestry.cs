@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

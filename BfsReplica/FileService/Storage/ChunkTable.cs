@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Chunks;
+using BfsDrive.Chunks;
 
 namespace BfsReplica.FileService.Storage;
 

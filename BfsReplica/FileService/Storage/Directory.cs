@@ -1,7 +1,7 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

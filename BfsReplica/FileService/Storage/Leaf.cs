@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 
@@ -20,7 +20,7 @@ internal static class Leaf
     /// <summary>
     /// Of a plain name. An encrypted one may be longer, but displaces fewer entries, because none beside it is short.
     /// </summary>
-    public const int MaxEntryBytes = EntryHeaderBytes + BfsCore.FileProtocol.FileLimits.MaxNameBytes;
+    public const int MaxEntryBytes = EntryHeaderBytes + BfsDrive.Protocol.FileLimits.MaxNameBytes;
 
     /// <summary>The ninth bit of a name's length, which only encrypted names need. Keys have 62 bits.</summary>
     private const ulong LongName = 1UL << 63;

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 
@@ -13,7 +13,7 @@ internal struct HeldLock
     private ushort _client;
     private ushort _serialHigh;
 
-    /// <summary><see cref="BfsCore.FileProtocol.LockKind"/>.</summary>
+    /// <summary><see cref="BfsDrive.Protocol.LockKind"/>.</summary>
     public byte Kind;
 
     /// <summary>1 for a flock(2) lock, which is independent of fcntl(2) locks.</summary>

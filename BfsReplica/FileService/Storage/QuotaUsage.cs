@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

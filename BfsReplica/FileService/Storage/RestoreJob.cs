@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

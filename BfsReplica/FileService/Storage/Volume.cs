@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
 using BfsCore.State;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsReplica.FileService.Storage;
 

@@ -1,9 +1,9 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
 using BfsCore.State;
+using BfsDrive.Chunks;
 
 namespace BfsReplica.Offline.Rescue;
 

@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline.Rescue;

@@ -1,6 +1,6 @@
 using System.Collections;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics.Tables;
 
 namespace BfsReplica.Offline.Rescue;

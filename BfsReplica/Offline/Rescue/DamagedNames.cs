@@ -1,8 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics.Tables;
-using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline.Rescue;
 

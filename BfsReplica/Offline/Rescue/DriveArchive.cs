@@ -1,7 +1,7 @@
 using System.Formats.Tar;
 using System.Text;
 using System.Text.Unicode;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Access;
 using BfsReplica.FileService.Storage;
 using static System.FormattableString;

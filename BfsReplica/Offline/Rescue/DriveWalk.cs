@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics.Tables;
 using BfsReplica.FileService.Storage;
 

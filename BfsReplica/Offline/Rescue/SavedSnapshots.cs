@@ -1,5 +1,5 @@
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsReplica.Offline.Rescue;

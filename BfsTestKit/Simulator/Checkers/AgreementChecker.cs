@@ -1,6 +1,5 @@
 using System.Numerics;
 using BfsCore;
-using BfsCore.Engine.Checkpoints;
 using BfsCore.Replication;
 using BfsSim.Nodes;
 

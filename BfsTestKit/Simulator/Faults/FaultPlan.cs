@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.Model.Configuration;
 using BfsSim.Attacks;
 using BfsSim.Byzantine;
 using BfsSim.Checkers;

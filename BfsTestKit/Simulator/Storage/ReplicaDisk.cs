@@ -1,10 +1,8 @@
 using BfsCore;
 using BfsCore.Engine.Core;
-using BfsCore.Engine.ReplicatedState;
 using BfsCore.Host;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 using BfsCore.State;
 using BfsCore.Storage.Image;

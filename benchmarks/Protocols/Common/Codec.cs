@@ -5,10 +5,9 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 
 namespace BfsBench.Protocols;
 

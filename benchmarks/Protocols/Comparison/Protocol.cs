@@ -6,7 +6,6 @@ using BfsBench.Protocols.Zyzzyva;
 using BfsCore;
 using BfsCore.Engine;
 using BfsCore.Engine.Core;
-using BfsCore.Model.Configuration;
 using BfsCore.Replication;
 using BfsSim.Network;
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 
 namespace BfsBench.Protocols;
 

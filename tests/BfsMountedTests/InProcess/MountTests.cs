@@ -2,8 +2,8 @@ using System.Diagnostics;
 using BfsClient.Mount;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Mounted.InProcess;
 

@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Mounted.InProcess;
 

@@ -1,6 +1,6 @@
-using BfsCore.Chunks;
 using BfsCore.Host;
-using BfsCore.Host.Chunks.Store;
+using BfsDrive.Chunks;
+using BfsReplica.ChunkStore;
 using BfsSim.Nodes;
 using Microsoft.Extensions.Logging.Abstractions;
 

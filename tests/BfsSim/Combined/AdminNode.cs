@@ -4,7 +4,6 @@ using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
 using BfsCore.Messages.Members;
 using BfsCore.Model.Configuration;
-using BfsSim.Faults;
 using BfsSim.Nodes;
 
 namespace BfsSim.Combined;

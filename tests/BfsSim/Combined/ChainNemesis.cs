@@ -1,6 +1,5 @@
 using System.Globalization;
 using BfsCore;
-using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;

@@ -1,7 +1,7 @@
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages.Misbehavior;
-using BfsSim.Storage;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Reading;
+using BfsSim.Chunks;
 
 namespace BfsSim.Combined;
 

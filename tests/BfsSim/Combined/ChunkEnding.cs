@@ -1,9 +1,8 @@
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Reading;
 using BfsSim.Chunks;
 using BfsSim.Services;
-using BfsSim.Storage;
 
 namespace BfsSim.Combined;
 

@@ -1,9 +1,9 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host.Chunks;
 using BfsCore.Messages;
 using BfsCore.Net.Datagrams;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
 
 namespace BfsSim.Combined;
 

@@ -1,11 +1,11 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
+using BfsSim.Chunks;
 using BfsSim.Services;
-using BfsSim.Storage;
 
 namespace BfsSim.Combined;
 

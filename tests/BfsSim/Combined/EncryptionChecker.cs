@@ -1,10 +1,10 @@
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;
 using BfsSim.Services;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsSim.Combined;
 

@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
 using BfsSim.Byzantine;
 using BfsSim.Storage;
 

@@ -1,4 +1,4 @@
-using BfsCore.Chunks;
+using BfsDrive.Chunks;
 
 namespace BfsSim.Combined;
 

@@ -1,10 +1,11 @@
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Host.Chunks.Client;
 using BfsCore.Messages;
 using BfsCore.Messages.Members;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks.Client;
+using BfsSim.Chunks;
 using BfsSim.Network;
 using BfsSim.Nodes;
 

@@ -1,9 +1,9 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim.Byzantine;
 
 namespace BfsSim.Combined;

@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Combined;
 

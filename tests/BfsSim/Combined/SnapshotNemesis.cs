@@ -1,7 +1,7 @@
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim.Nodes;
 using BfsSim.Services;
 

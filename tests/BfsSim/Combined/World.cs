@@ -1,10 +1,10 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsSim.Byzantine;
 using BfsSim.Chunks;

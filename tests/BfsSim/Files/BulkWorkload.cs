@@ -1,9 +1,8 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Nodes;
 

@@ -1,6 +1,6 @@
 using System.Runtime.Intrinsics;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Services;
 

@@ -1,6 +1,6 @@
 using System.Text;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Services;
 

@@ -1,8 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using BfsDrive.Protocol;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsSim.Services;
 

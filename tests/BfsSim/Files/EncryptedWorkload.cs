@@ -1,10 +1,10 @@
 using System.Text;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsSim.Combined;
 using BfsSim.Nodes;
-using static BfsCore.FileProtocol.EncryptedBlocks;
+using static BfsDrive.Protocol.EncryptedBlocks;
 
 namespace BfsSim.Services;
 

@@ -1,7 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Nodes;
 

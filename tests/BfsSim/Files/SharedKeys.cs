@@ -1,5 +1,5 @@
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Services;
 

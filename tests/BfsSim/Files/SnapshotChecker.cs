@@ -1,8 +1,7 @@
 using System.Collections.Immutable;
 using System.Text;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 
 namespace BfsSim.Services;

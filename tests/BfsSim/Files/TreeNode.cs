@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Services;
 

@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Messages;
-using BfsCore.Model.Configuration;
 
 namespace BfsSim.Fuzz;
 
@@ -101,6 +100,7 @@ internal sealed class FuzzEpisode : IDisposable
         catch (Exception e)
         {
             string place = e.StackTrace?.Split('\n').FirstOrDefault(l => l.Contains("BfsCore", StringComparison.Ordinal)
+                || l.Contains("BfsDrive", StringComparison.Ordinal)
                 || l.Contains("BfsReplica", StringComparison.Ordinal)) ?? e.StackTrace?.Split('\n')[0] ?? "";
             return new FuzzFailure(Current, _target, _input, e.ToString(), $"{e.GetType().Name} {place.Trim()}");
         }

@@ -9,7 +9,6 @@ using BfsCore.Net.Calls;
 using BfsCore.Net.Datagrams;
 using BfsCore.Replication;
 using BfsCore.State;
-using BfsSim.Nodes;
 
 namespace BfsSim.Fuzz;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Kernel;
 
 namespace BfsSim.Mounts;

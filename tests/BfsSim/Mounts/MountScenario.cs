@@ -1,6 +1,6 @@
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Checks;
 
 namespace BfsSim.Mounts;

@@ -1,8 +1,8 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 

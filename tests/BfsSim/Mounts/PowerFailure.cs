@@ -1,5 +1,5 @@
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Kernel;
 
 namespace BfsSim.Mounts;

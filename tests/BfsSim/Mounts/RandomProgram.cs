@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 

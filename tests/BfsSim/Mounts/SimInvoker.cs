@@ -2,8 +2,8 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Mounts;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 

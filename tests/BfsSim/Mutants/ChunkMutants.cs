@@ -8,23 +8,23 @@ internal static class ChunkMutants
     private const string WriteOrder = "BfsClient/Mount/WriteBack/WriteOrder.cs";
     private const string PrefixTest =
         "WriteOrderTests.A_file_is_a_prefix_of_itself_in_whatever_order_its_operations_arrive";
-    private const string Table = "BfsCore/Chunks/IChunkTable.cs", Rule = "Math.Max(reservedNanos, FreedNanos)";
+    private const string Table = "BfsDrive/Chunks/IChunkTable.cs", Rule = "Math.Max(reservedNanos, FreedNanos)";
     private const string RuleTest = "ChunkDroppingTests.A_fragment_waits_for_its_reservation_and_for_the_last_release";
 
     public static Mutant[] All { get; } =
     [
         new("chunk-sync", "a receipt is sent only for a synced fragment", Storing,
-            Host("Store/FragmentWriter"), "files.Sync(group.Select(one => one.Chunk));", "")
+            Store("FragmentWriter"), "files.Sync(group.Select(one => one.Chunk));", "")
         {
             Test = "ChunkStoringTests.A_receipt_is_sent_only_for_a_fragment_that_survives_a_power_failure",
         },
         new("chunk-quorum", "a chunk is attached only with n - f receipts (one fewer suffices)", Storing,
-            Host("Client/ChunkClient"), "config.N - config.F", "config.N - config.F - 1")
+            Drive("Client/ChunkClient"), "config.N - config.F", "config.N - config.F - 1")
         {
             Test = "ChunkStoringTests.An_upload_fails_without_receipts_from_all_but_f_replicas",
         },
         new("chunk-verified-store", "a replica stores only a fragment that has its digest", Storing,
-            Host("Store/FragmentWriter"), "FragmentCoding.Hash(fragment) != fragment.DigestOf(own)",
+            Store("FragmentWriter"), "FragmentCoding.Hash(fragment) != fragment.DigestOf(own)",
             "FragmentCoding.Hash(fragment).IsZero && own >= 0")
         {
             Test = "ChunkStoringTests.Chunks_are_stored_and_read_beside_a_liar",
@@ -40,7 +40,7 @@ internal static class ChunkMutants
             Test = RuleTest,
         },
         new("chunk-verified-read", "a reader checks the blocks of a fragment against the chunk's digest", Reading,
-            Host("FragmentCoding"), ".StartsWith(MemoryMarshal.AsBytes(digests));", ".Length >= 0;")
+            Drive("Fragments/FragmentCoding"), ".StartsWith(MemoryMarshal.AsBytes(digests));", ".Length >= 0;")
         {
             Test = "ChunkRepairTests.A_reader_has_a_replica_repair_a_flipped_bit_in_its_label_blocks_or_page_digests",
         },
@@ -61,5 +61,7 @@ internal static class ChunkMutants
         },
     ];
 
-    private static string Host(string component) => $"BfsCore/Host/Chunks/{component}.cs";
+    private static string Drive(string component) => $"BfsDrive/Chunks/{component}.cs";
+
+    private static string Store(string component) => $"BfsReplica/ChunkStore/{component}.cs";
 }

@@ -5,7 +5,7 @@ internal static class EncryptionMutants
 {
     private const string Blocks = "encryption.md, Blocks", NewKeys = "encryption.md, New keys";
     private const string Replicas = "file-protocol.md, Encrypted directories";
-    private const string Cipher = "BfsCore/FileEncryption/FileCipher.cs";
+    private const string Cipher = "BfsDrive/Encryption/FileCipher.cs";
     private const string Rules = "BfsReplica/FileService/Access/EncryptionRules.cs";
     private const string Keyrings = "BfsClient/Mount/Vfs/KeyringOperations.cs";
     private const string WriteKeys = "BfsClient/Mount/Vfs/WriteKeys.cs";
@@ -61,7 +61,7 @@ internal static class EncryptionMutants
             Profile = SimProfiles.EncryptionName,
         },
         new("keyring-root", "a keyring opens only at the root whose identity its first key gives",
-            "encryption.md, Marks", "BfsCore/FileEncryption/Keyring.cs",
+            "encryption.md, Marks", "BfsDrive/Encryption/Keyring.cs",
             "|| !key.RootMark(layout.FirstRecoveryPublicKey).IsAlike(root)", "")
         {
             Test = "FormatTests.A_keyring_opens_only_for_its_clients_unchanged_and_at_its_own_root",
@@ -78,7 +78,7 @@ internal static class EncryptionMutants
             Test = "FreshnessTests.A_revocation_starts_a_key_with_another_secret",
         },
         new("revocation-kept", "a keyring is replaced only with one that begins with its keys", NewKeys,
-            "BfsCore/FileProtocol/KeyringLayout.cs", "History.StartsWith(earlier.History)", "true")
+            "BfsDrive/Protocol/KeyringLayout.cs", "History.StartsWith(earlier.History)", "true")
         {
             Test = "KeyringTests.A_restore_refuses_a_snapshot_whose_keys_a_restore_of_version_9_has_lost",
         },

@@ -9,7 +9,7 @@ internal sealed class MutantWorkspace : IDisposable
     private const string Output = "bin/Release/net11.0";
     private const string SimulatorOutput = $"tests/BfsSim/{Output}", TestsOutput = $"tests/BfsTests/{Output}";
 
-    private static readonly string[] _libraries = ["BfsCore", "BfsReplica", "BfsClient", "BfsTestKit"];
+    private static readonly string[] _libraries = ["BfsCore", "BfsDrive", "BfsReplica", "BfsClient", "BfsTestKit"];
 
     private readonly string _root = Directory.CreateTempSubdirectory("bfs-mutants-").FullName;
     private readonly Dictionary<string, MutatedLibrary> _builds = [];

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using BfsClient.Mount.Rpc;
 
 namespace BfsSim.Mutants;
 

@@ -1,12 +1,12 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Client;
-using BfsCore.FileProtocol;
 using BfsCore.Host.Clients;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Membership;
 using BfsCore.Messages;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsSim.Combined;
 using BfsSim.Services;
 

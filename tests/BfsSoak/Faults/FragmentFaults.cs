@@ -1,4 +1,4 @@
-using BfsCore.Chunks;
+using BfsDrive.Chunks;
 using BfsSoak.Machines;
 
 namespace BfsSoak.Faults;

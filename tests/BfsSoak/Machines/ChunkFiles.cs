@@ -1,5 +1,5 @@
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Store;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
 
 namespace BfsSoak.Machines;
 

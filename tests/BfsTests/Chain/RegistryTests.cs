@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.Engine.ReplicatedState;
 using BfsCore.Messages;
 using BfsCore.Model.Configuration;
 using BfsSim.Combined;

@@ -1,19 +1,18 @@
 using System.Runtime.InteropServices;
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Reading;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Chunks.Reading;
+using BfsDrive.Protocol;
+using BfsReplica.ChunkStore;
 using BfsSim;
 using BfsSim.Byzantine;
 using BfsSim.Chunks;
 using BfsSim.Combined;
 using BfsSim.Services;
-using BfsSim.Storage;
 
 namespace BfsTests.Chunks;
 

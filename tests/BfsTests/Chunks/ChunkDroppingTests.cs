@@ -1,10 +1,9 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks;
 using BfsCore.Messages;
 using BfsCore.Net.Datagrams;
-using BfsSim;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Protocol;
 using BfsSim.Byzantine;
 using BfsSim.Combined;
 using BfsSim.Services;

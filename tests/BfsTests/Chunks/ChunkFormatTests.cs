@@ -1,10 +1,9 @@
 using System.Security.Cryptography;
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
 using BfsSim.Combined;
 using BfsSim.Storage;
 

@@ -1,10 +1,10 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host.Chunks;
 using BfsCore.Messages;
 using BfsCore.Model.Configuration;
 using BfsCore.Net.Datagrams;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
 using BfsSim;
 using BfsSim.Byzantine;
 

@@ -1,8 +1,8 @@
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks.Reading;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
-using BfsSim.Byzantine;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Chunks.Reading;
+using BfsSim.Chunks;
 using BfsSim.Combined;
 using BfsSim.Storage;
 

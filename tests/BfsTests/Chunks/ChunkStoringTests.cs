@@ -1,10 +1,11 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Reading;
 using BfsCore.Messages;
 using BfsCore.Model.Configuration;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Chunks.Reading;
 using BfsSim.Byzantine;
+using BfsSim.Chunks;
 using BfsSim.Combined;
 using BfsSim.Storage;
 

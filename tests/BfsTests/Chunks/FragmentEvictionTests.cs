@@ -1,10 +1,10 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
 using BfsCore.Net.Datagrams;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsReplica.ChunkStore;
 using BfsSim;
 using BfsSim.Storage;
 using BfsTests.State;

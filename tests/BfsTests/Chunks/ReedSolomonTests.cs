@@ -1,6 +1,6 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
-using BfsCore.Chunks;
+using BfsDrive.Chunks;
 using BfsSim;
 
 namespace BfsTests.Chunks;

@@ -1,8 +1,8 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Net.Datagrams;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsReplica.ChunkStore;
 using BfsSim;
 using BfsSim.Storage;
 using Microsoft.Extensions.Logging.Abstractions;

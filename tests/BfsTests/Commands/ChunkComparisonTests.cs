@@ -1,9 +1,9 @@
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Commands;
 

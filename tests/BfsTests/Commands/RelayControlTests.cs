@@ -2,7 +2,7 @@ using BfsClient.Commands.Relays;
 using BfsClient.Mount;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Watching;
 
 namespace BfsTests.Commands;

@@ -3,8 +3,8 @@ using BfsClient.Commands.Members;
 using BfsClient.Commands.Relays;
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Commands;
 

@@ -1,7 +1,7 @@
 using BfsClient.Commands.Snapshots;
 using BfsClient.Commands.Terminal;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Commands;

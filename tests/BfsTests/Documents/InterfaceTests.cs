@@ -20,7 +20,8 @@ public sealed partial class InterfaceTests
 {
     private const string Snapshot = "tests/BfsTests/Documents/interfaces.txt";
 
-    private static readonly string[] s_assemblies = ["BfsCore", "BfsHosting", "BfsTestKit", "bfs", "BfsReplica"];
+    private static readonly string[] s_assemblies =
+        ["BfsCore", "BfsHosting", "BfsTestKit", "bfs", "BfsDrive", "BfsReplica"];
 
     private static readonly (string Command, JsonTypeInfo Type)[] s_jsonTypes =
     [

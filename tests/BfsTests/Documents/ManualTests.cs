@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using BfsTests.Rescue;
 
 namespace BfsTests.Documents;
 

@@ -1,14 +1,13 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 using BfsSim;
 using BfsTests.Fuse;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
 

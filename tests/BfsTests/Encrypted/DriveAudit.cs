@@ -1,6 +1,6 @@
 using System.Text;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Files;
 using BfsReplica.FileService.Storage;

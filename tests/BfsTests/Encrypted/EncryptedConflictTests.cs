@@ -1,7 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 
 namespace BfsTests.Encrypted;

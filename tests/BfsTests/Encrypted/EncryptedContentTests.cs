@@ -2,11 +2,10 @@ using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsTests.Fuse;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
 

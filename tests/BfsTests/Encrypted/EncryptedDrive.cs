@@ -2,13 +2,13 @@ using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsSim;
 using BfsTests.Fuse;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
 

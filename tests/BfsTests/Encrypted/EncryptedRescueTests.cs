@@ -2,14 +2,13 @@ using System.Text;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsSim;
-using BfsTests.Fuse;
 using BfsTests.Rescue;
 using ChunkedDrive = BfsTests.Fuse.ChunkedDrive;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
 

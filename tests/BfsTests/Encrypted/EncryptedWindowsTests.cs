@@ -1,8 +1,8 @@
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsTests.Windows;
 

@@ -1,7 +1,6 @@
 using BfsClient.Mount.Rpc;
-using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 
 namespace BfsTests.Encrypted;

@@ -1,10 +1,10 @@
 using System.Security.Cryptography;
 using System.Text;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsSim;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
 

@@ -1,4 +1,4 @@
-using BfsCore.FileEncryption;
+using BfsDrive.Encryption;
 
 namespace BfsTests.Encrypted;
 

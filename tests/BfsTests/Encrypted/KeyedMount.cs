@@ -3,10 +3,10 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore.Crypto;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Encrypted;
 

@@ -1,9 +1,9 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileEncryption;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
+using BfsDrive.Encryption;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsReplica.FileService.Storage;
 using BfsSim;
 using Caller = BfsClient.Mount.Vfs.Caller;

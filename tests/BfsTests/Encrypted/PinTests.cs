@@ -1,8 +1,8 @@
 using BfsClient.Commands.Relays;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Encrypted;
 

@@ -2,8 +2,8 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Fuse;
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;

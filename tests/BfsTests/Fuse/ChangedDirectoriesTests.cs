@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
-using Attributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using Attributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

@@ -1,8 +1,8 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

@@ -5,7 +5,7 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.TimedMount;
 
@@ -468,7 +468,7 @@ public sealed class ConflictTests : IDisposable
     {
         CutOff();
         _holders.Save(_holder, Home, "closed", "mine");
-        ValueTask<Outcome<BfsCore.FileProtocol.FileAttributes>> lookup =
+        ValueTask<Outcome<BfsDrive.Protocol.FileAttributes>> lookup =
             Other.Files.LookupAsync(s_root, Home, "closed"u8);
         Drive.Idle(DelegationWire.SilenceSeconds - 1);
         Drive[0].Reconnect();
@@ -482,7 +482,7 @@ public sealed class ConflictTests : IDisposable
     {
         Drive[0].IsCongested = true;
         _holders.Save(_holder, Home, "closed", "mine");
-        ValueTask<Outcome<BfsCore.FileProtocol.FileAttributes>> lookup =
+        ValueTask<Outcome<BfsDrive.Protocol.FileAttributes>> lookup =
             Other.Files.LookupAsync(s_root, Home, "closed"u8);
         Drive.Idle(seconds);
         Drive[0].Reconnect();

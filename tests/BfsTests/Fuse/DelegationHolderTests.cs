@@ -1,7 +1,7 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 
 namespace BfsTests.Fuse;

@@ -1,6 +1,6 @@
 using System.Text;
 using BfsClient.Mount.Cache;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Fuse;
 

@@ -3,9 +3,8 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

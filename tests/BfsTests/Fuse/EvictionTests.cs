@@ -1,5 +1,5 @@
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.PartialHolders;
 
 namespace BfsTests.Fuse;

@@ -2,7 +2,7 @@ using System.Text;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Fuse;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;

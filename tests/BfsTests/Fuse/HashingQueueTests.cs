@@ -1,8 +1,8 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.State;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Fuse;
 

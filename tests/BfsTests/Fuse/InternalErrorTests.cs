@@ -2,7 +2,7 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.TestKernel;
 
 namespace BfsTests.Fuse;

@@ -3,7 +3,7 @@ using System.Text;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 using static BfsTests.Fuse.TestKernel;
 

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 

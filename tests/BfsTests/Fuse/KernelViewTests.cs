@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
-using Attributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using Attributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

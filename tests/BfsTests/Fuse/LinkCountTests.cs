@@ -1,5 +1,5 @@
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Fuse;
 

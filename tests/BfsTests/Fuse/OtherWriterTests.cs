@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.KernelMount;
 using static BfsTests.Fuse.TestKernel;
 

@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.TimedMount;
 

@@ -2,7 +2,7 @@ using System.Text;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;

@@ -2,11 +2,10 @@ using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsTests.Snfsd;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

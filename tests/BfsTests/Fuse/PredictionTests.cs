@@ -1,8 +1,7 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsSim.Nodes;
 using BfsTests.Snfsd;

@@ -1,9 +1,8 @@
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

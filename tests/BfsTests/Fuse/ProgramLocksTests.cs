@@ -1,5 +1,5 @@
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 
 namespace BfsTests.Fuse;

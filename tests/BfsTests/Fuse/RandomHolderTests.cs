@@ -1,5 +1,5 @@
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.TimedMount;

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 
 namespace BfsTests.Fuse;

@@ -1,10 +1,10 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Client;
 using BfsCore.Messages;
 using BfsCore.Net.Datagrams;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Client;
+using BfsDrive.Chunks.Fragments;
 using BfsSim;
 
 namespace BfsTests.Fuse;

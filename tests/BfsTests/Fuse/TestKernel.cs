@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim.Mounts.Kernel;
 
 namespace BfsTests.Fuse;

@@ -1,8 +1,8 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Cache;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Vfs;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Fuse;
 

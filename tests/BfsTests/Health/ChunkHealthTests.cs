@@ -1,7 +1,7 @@
 using BfsClient.Commands.Replicas;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Net.Calls;
 using BfsCore.Supervisor;
+using BfsReplica.ChunkStore;
 using static BfsTests.Health.ModelCluster;
 using static BfsTests.Health.PlayedStores;
 

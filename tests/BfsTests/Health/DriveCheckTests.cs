@@ -3,7 +3,6 @@ using BfsClient.Commands.Status;
 using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 
 namespace BfsTests.Health;

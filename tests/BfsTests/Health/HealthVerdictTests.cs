@@ -3,7 +3,6 @@ using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Messages.Misbehavior;
 using BfsCore.Model;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 using BfsCore.Net.Channels;
 using Spectre.Console;

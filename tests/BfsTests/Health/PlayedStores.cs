@@ -1,12 +1,11 @@
 using BfsCore;
-using BfsCore.Chunks;
 using BfsCore.Crypto;
-using BfsCore.Host;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Messages;
 using BfsCore.Net.Calls;
 using BfsCore.Net.Datagrams;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsReplica.ChunkStore;
 using BfsTests.State;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,4 +1,3 @@
-using BfsClient.Commands.Joining;
 using BfsClient.Commands.Members;
 using BfsClient.Commands.Terminal;
 using BfsCore;

@@ -9,6 +9,7 @@ public class LayerTests
 
     [Theory]
     [InlineData("BfsCore", "BfsCore")]
+    [InlineData("BfsDrive", "BfsDrive")]
     [InlineData("BfsClient", "bfs")]
     [InlineData("BfsReplica", "BfsReplica")]
     [InlineData("BfsTestKit", "BfsTestKit")]
@@ -26,6 +27,7 @@ public class LayerTests
     /// <summary>Public types are exempt: programs name their namespaces.</summary>
     [Theory]
     [InlineData("BfsCore", "BfsCore")]
+    [InlineData("BfsDrive", "BfsDrive")]
     [InlineData("BfsClient", "bfs")]
     [InlineData("BfsReplica", "BfsReplica")]
     [InlineData("BfsHosting", "BfsHosting")]
@@ -39,6 +41,13 @@ public class LayerTests
         Assert.NotEmpty(types);
         Assert.All(types, one => Assert.Equal($"{one.Folder.Replace('/', '.')}.{one.Type.Split('.')[^1]}", one.Type));
     }
+
+    [Theory]
+    [InlineData("BfsCore")]
+    [InlineData("BfsHosting")]
+    [InlineData("BfsTestKit")]
+    public void The_packages_of_the_library_do_not_use_the_drive(string assembly) =>
+        Assert.DoesNotContain("BfsDrive", Assembly.Load(assembly).GetReferencedAssemblies().Select(used => used.Name));
 
     [Fact]
     public void Calls_signatures_and_inlined_constants_count_as_uses()

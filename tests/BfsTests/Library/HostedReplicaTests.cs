@@ -3,7 +3,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using BfsCore.Supervisor;
 using BfsHosting;
 using Microsoft.Extensions.DependencyInjection;

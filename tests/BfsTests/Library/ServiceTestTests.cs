@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using BfsCore;
-using BfsCore.Collections;
 using BfsSim.Services;
 using BfsTestKit;
 

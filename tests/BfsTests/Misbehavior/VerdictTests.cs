@@ -4,7 +4,6 @@ using BfsCore;
 using BfsCore.Host;
 using BfsCore.Messages;
 using BfsCore.Messages.Misbehavior;
-using BfsCore.Model.Configuration;
 using BfsCore.Net.Calls;
 using BfsCore.Platform.Logging;
 using Microsoft.Extensions.Logging;

@@ -1,4 +1,4 @@
-using BfsCore.Host.Chunks.Client;
+using BfsDrive.Chunks.Client;
 
 namespace BfsTests.Misbehavior;
 

@@ -4,11 +4,11 @@ using BfsClient.Commands.Status;
 using BfsClient.Dashboard;
 using BfsClient.Mount.Statistics;
 using BfsCore;
-using BfsCore.Host.Sessions;
 using BfsCore.Messages.Misbehavior;
 using BfsCore.Model;
 using BfsCore.Net.Calls;
 using BfsCore.Net.Channels;
+using BfsDrive.Sessions;
 using BfsTests.Health;
 
 namespace BfsTests.Monitoring;

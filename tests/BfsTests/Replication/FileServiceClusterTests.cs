@@ -1,8 +1,8 @@
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.FileProtocol;
 using BfsCore.Messages;
 using BfsCore.Replication;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsTests.Snfsd;
 using Reply = BfsTests.Snfsd.Reply;

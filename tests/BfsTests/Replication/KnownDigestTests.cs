@@ -1,11 +1,10 @@
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Messages;
 using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsTests.Snfsd;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 using Reply = BfsCore.Messages.Reply;
 
 namespace BfsTests.Replication;

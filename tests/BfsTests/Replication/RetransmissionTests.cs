@@ -1,4 +1,3 @@
-using BfsCore;
 using BfsCore.Messages;
 using BfsCore.Replication;
 

@@ -1,5 +1,4 @@
 using BfsCore;
-using BfsCore.Client;
 using BfsCore.Engine.Core;
 using BfsCore.Messages;
 using BfsCore.Messages.Authentication;

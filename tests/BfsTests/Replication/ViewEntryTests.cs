@@ -1,4 +1,3 @@
-using BfsCore;
 using BfsCore.Messages;
 
 namespace BfsTests.Replication;

@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsReplica.FileService.Diagnostics.Tables;
 using BfsReplica.Offline;

@@ -1,5 +1,5 @@
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.Offline;
 using static BfsTests.Rescue.ChunkedDrive;
 

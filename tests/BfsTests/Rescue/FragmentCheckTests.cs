@@ -1,7 +1,7 @@
 using System.Text.Json;
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;

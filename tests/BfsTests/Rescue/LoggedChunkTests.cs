@@ -1,6 +1,6 @@
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsTests.Snfsd;
 

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text.Json;
-using BfsCore.FileProtocol;
 using BfsCore.Storage.Image;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 

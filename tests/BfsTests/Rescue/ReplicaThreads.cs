@@ -1,8 +1,8 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Host;
 using BfsCore.Hosting;
 using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica;
 using BfsTests.Snfsd;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,7 +1,7 @@
 using BfsClient.Commands;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Storage.Image;
+using BfsDrive.Protocol;
 using BfsReplica.Offline;
 
 namespace BfsTests.Rescue;

@@ -1,5 +1,5 @@
 using System.Text.Json;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsReplica.FileService.Storage;
 using BfsReplica.Offline;

@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Succession;

@@ -1,9 +1,9 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Chunks;
-using BfsCore.Host.Chunks.Store;
 using BfsCore.Storage;
+using BfsDrive.Chunks;
+using BfsDrive.Chunks.Fragments;
+using BfsDrive.Protocol;
+using BfsReplica.ChunkStore;
 using BfsTests.Snfsd;
 using ChunkTag = BfsCore.Messages.ChunkTag;
 

@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Engine.Core;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsDrive.Protocol;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Succession;

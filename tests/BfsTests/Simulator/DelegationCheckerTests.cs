@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim.Services;
 
 namespace BfsTests.Simulator;

@@ -1,5 +1,4 @@
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
 using BfsSim;
 using BfsSim.Mounts;
 using BfsSim.Mounts.Checks;

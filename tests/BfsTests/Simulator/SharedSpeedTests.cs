@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsSim.Mounts;
 using BfsSim.Mounts.Kernel;

@@ -1,7 +1,7 @@
 using System.Text;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsSim.Checkers;
 using BfsSim.Services;

@@ -1,5 +1,5 @@
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;

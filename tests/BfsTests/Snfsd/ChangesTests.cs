@@ -1,8 +1,7 @@
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Snfsd;
 

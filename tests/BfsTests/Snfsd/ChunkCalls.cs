@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,5 @@
 using System.Text;
-using BfsCore.FileProtocol;
-using BfsReplica.FileService.Access;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 
 namespace BfsTests.Snfsd;

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 
 namespace BfsTests.Snfsd;

@@ -1,7 +1,7 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;

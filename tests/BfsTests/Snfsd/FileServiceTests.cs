@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using BfsDrive.Protocol;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Snfsd;
 

@@ -1,5 +1,4 @@
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 using BfsSim;

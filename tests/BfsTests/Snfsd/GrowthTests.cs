@@ -1,5 +1,5 @@
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 

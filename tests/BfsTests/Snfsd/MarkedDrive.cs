@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 

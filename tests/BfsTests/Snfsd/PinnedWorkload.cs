@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 using BfsSim.Nodes;
 using BfsSim.Services;

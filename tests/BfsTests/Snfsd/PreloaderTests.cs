@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsTests.State;
 
 namespace BfsTests.Snfsd;

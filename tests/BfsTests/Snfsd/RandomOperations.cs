@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.WriteBack;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
 using BfsSim;
 

@@ -1,6 +1,5 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Storage;
-using BfsSim.Services;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,6 @@
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsTests.Snfsd;
 

@@ -1,6 +1,5 @@
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Model.Configuration;
+using BfsDrive.Protocol;
 using BfsReplica.FileService.Diagnostics;
 using BfsReplica.FileService.Storage;
 using ExecutionContext = BfsCore.ExecutionContext;

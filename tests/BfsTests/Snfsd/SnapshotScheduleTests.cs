@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsTests.Snfsd.SnapshotDrive;
 
 namespace BfsTests.Snfsd;

@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using ExecutionContext = BfsCore.ExecutionContext;
 

@@ -1,16 +1,16 @@
 using System.Buffers;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Model;
 using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using BfsReplica.FileService.Operations;
 using BfsReplica.FileService.Snapshots;
 using BfsReplica.FileService.Storage;
 using BfsSim.Services;
 using ExecutionContext = BfsCore.ExecutionContext;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests.Snfsd;
 

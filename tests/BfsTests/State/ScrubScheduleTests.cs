@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Host;
-using BfsCore.Model.Configuration;
 using BfsSim.Storage;
 
 namespace BfsTests.State;

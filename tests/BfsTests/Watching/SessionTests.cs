@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Model;
 using BfsCore.Net.Calls;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsTests.Health;
 using BfsTests.Joining;
 using BfsTests.Replication;

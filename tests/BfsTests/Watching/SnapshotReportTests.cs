@@ -1,7 +1,7 @@
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Model;
 using BfsCore.Net.Calls;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 using BfsTests.Health;
 
 namespace BfsTests.Watching;

@@ -3,9 +3,9 @@ using BfsClient.Mount.Statistics;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.WriteBack;
 using BfsCore;
-using BfsCore.FileProtocol;
-using BfsCore.Host.Sessions;
 using BfsCore.Net.Calls;
+using BfsDrive.Protocol;
+using BfsDrive.Sessions;
 
 namespace BfsTests.Watching;
 

@@ -4,7 +4,7 @@ using BfsClient.Mount.Dokan;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 using static BfsTests.Windows.DokanDriver;
 

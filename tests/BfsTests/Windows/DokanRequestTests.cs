@@ -1,5 +1,5 @@
 using BfsClient.Mount.Windows;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 using static BfsTests.Windows.DokanDrive;
 using static BfsTests.Windows.DokanDriver;

@@ -1,7 +1,7 @@
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Windows;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 using Caller = BfsClient.Mount.Vfs.Caller;
 

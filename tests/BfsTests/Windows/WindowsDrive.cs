@@ -3,7 +3,7 @@ using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Vfs;
 using BfsClient.Mount.Windows;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 
 namespace BfsTests.Windows;
@@ -144,7 +144,7 @@ internal sealed class WindowsDrive : IDisposable
         return Encoding.UTF8.GetString(data, 0, length);
     }
 
-    public BfsCore.FileProtocol.FileAttributes LookupOnLinux(string name) =>
+    public BfsDrive.Protocol.FileAttributes LookupOnLinux(string name) =>
         OnLinux((f, c) => f.LookupAsync(c, FileHandle.Root, Encoding.UTF8.GetBytes(name))).Value;
 
     public void Dispose()

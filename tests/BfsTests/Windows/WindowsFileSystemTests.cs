@@ -1,6 +1,6 @@
 using System.Text;
 using BfsClient.Mount.Windows;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsTests.Windows;
 

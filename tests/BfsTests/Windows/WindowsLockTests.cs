@@ -1,6 +1,6 @@
 using BfsClient.Mount.Windows;
 using BfsClient.Mount.WriteBack;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 
 namespace BfsTests.Windows;

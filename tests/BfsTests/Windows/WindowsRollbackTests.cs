@@ -18,7 +18,7 @@ public sealed class WindowsRollbackTests : IDisposable
         TimedMount mount = new(_drive, delegates);
         mount.WarmUp();
         _files = new WindowsFileSystem(mount.Files, LoopMount.Root, () => _drive.ClockNanos / 1000);
-        Assert.Equal(BfsCore.FileProtocol.Errno.Ok, mount.Fsync(mount.Create("File")));
+        Assert.Equal(BfsDrive.Protocol.Errno.Ok, mount.Fsync(mount.Create("File")));
     }
 
     private Opening Open(string path, CreateOptions options = 0) =>

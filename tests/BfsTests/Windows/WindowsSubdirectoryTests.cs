@@ -1,5 +1,5 @@
 using BfsClient.Mount.Windows;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Fuse;
 
 namespace BfsTests.Windows;

@@ -1,7 +1,7 @@
 using BfsClient.Mount.Async;
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsSim;
 
 namespace BfsTests;

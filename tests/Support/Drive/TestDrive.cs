@@ -1,11 +1,11 @@
 using BfsCore;
-using BfsCore.Chunks;
-using BfsCore.FileProtocol;
 using BfsCore.Model.Configuration;
 using BfsCore.State;
+using BfsDrive.Chunks;
+using BfsDrive.Protocol;
 using BfsReplica.FileService;
 using ExecutionContext = BfsCore.ExecutionContext;
-using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+using FileAttributes = BfsDrive.Protocol.FileAttributes;
 
 namespace BfsTests;
 

@@ -1,8 +1,8 @@
 using BfsClient.Mount.Rpc;
 using BfsCore;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
+using BfsDrive.Protocol;
 
 namespace BfsTests;
 

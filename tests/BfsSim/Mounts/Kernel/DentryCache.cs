@@ -1,7 +1,7 @@
 using System.Text;
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 
 namespace BfsSim.Mounts.Kernel;

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 
 namespace BfsSim.Mounts.Kernel;

@@ -1,5 +1,5 @@
 using BfsClient.Mount.Fuse;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 
 namespace BfsSim.Mounts.Kernel;
 

@@ -1,6 +1,6 @@
 using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Rpc;
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 
 namespace BfsSim.Mounts.Kernel;

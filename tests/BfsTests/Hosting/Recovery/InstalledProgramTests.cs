@@ -1,6 +1,5 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Model.Configuration;
 using BfsCore.Supervisor;
 
 namespace BfsTests.Hosting.Recovery;

@@ -1,4 +1,4 @@
-using BfsCore.FileProtocol;
+using BfsDrive.Protocol;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Replication.Liars;
