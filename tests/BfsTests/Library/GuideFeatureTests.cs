@@ -3,6 +3,7 @@ using System.Diagnostics;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages;
+using BfsCore.Net.Calls;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -92,6 +93,17 @@ public sealed class GuideFeatureTests : IAsyncLifetime
         await StartReplicasAsync();
         Assert.Equal(2, Read(await client.InvokeDurableAsync(new[] { Add }).WaitAsync(Timeout)));
         Assert.NotEqual(0, client.LossesDetected);
+    }
+
+    [Fact]
+    public async Task The_replicas_count_a_connected_client_for_the_status()
+    {
+        await using ServiceClient client = await ServiceClient.ConnectAsync(Cluster);
+        await CallAsync(client, Add);
+        ClusterConfig config = ClusterFile.Read(new ClusterDirectory(Cluster).ClusterFile);
+
+        ClusterFixture.WaitFor(() => Questions.Figures.AskAllAsync(config, TimeSpan.FromSeconds(1)).Result
+            .Count(figures => figures?[Figure.ClientsMounted] == 1) >= config.Quorums.Weak);
     }
 
     private async Task StartReplicasAsync()
