@@ -101,7 +101,8 @@ check_coexistence() {
   # The programs run with this machine's libraries, so one empty package provides all that they depend on.
   touch "$root/var/lib/dpkg/info/base."{list,md5sums}
   printf '%s\n' "Package: base" "Status: install ok installed" "Version: 1" "Architecture: all" "Maintainer: nobody" \
-    "Description: dependencies" "Provides: $({ dpkg-deb -f "$deb" Depends; dpkg-deb -f "$other" Depends; } |
+    "Description: dependencies" "Provides: $(for one in "$deb" "$released" "$other"; do
+      dpkg-deb -f "$one" Depends; done |
       paste -sd , | sed 's/>=[^)]*/= 99:0/g; s/ |/,/g')" >"$root/var/lib/dpkg/status"
 
   step bfs-drive --install "$deb"
