@@ -42,8 +42,9 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
         Assert.InRange(status.Drive!.NewestSnapshotAgeMicros!.Value, 0, TimeSpan.MicrosecondsPerHour);
         Assert.StartsWith("a quota is used up", status.Checks.Single(c => c.Name == CheckNames.Quotas).Cause,
             StringComparison.Ordinal);
-        Assert.Contains(status.Figures, figures => figures?[Figure.ReceivedBytes] >= 100_000
-            && figures[Figure.SentToClientsBytes] > 0 && figures[Figure.ClientsMounted] > 0);
+        // The replicas count their mounts once a second.
+        served.Cluster.AwaitStatus(now => now.Figures.Any(figures => figures?[Figure.ReceivedBytes] >= 100_000
+            && figures[Figure.SentToClientsBytes] > 0 && figures[Figure.ClientsMounted] > 0));
         served.Cluster.Bfs("quota", "clear", limited).Succeeded();
 
         served.Cluster.Bfs("snapshot", "schedule", "--weekly", "1").Succeeded();
